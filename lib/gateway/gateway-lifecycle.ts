@@ -12,6 +12,7 @@ import {
 import { HttpAdapterHost } from '@nestjs/core';
 import { createPayloadCodec } from '../common/payload/payload-codec.js';
 import { GuardedLogger } from '../common/runtime/guarded-logger.js';
+import { SwarmNodeLifecycle } from '../nest/module/node-lifecycle.js';
 import { ClientAccess } from '../nest/services/client-access.js';
 import type { GatewayQuery } from '../nest/services/gateway-queries.js';
 import { KernelHolder } from '../nest/services/kernel-holder.js';
@@ -49,7 +50,9 @@ export class GatewayLifecycle
     private readonly holder: KernelHolder,
     private readonly swarm: SwarmRegistry,
     private readonly http: HttpAdapterHost,
+    node: SwarmNodeLifecycle,
   ) {
+    node.hasGateway = true;
     this.access = new ClientAccess(holder);
     const { cutoffs } = holder.gatewayQueries;
     const ask = (node: string, query: GatewayQuery) => holder.gatewayQueries.ask(node, query);

@@ -9,7 +9,6 @@ import { feedsOf } from '../nest/pipeline/worker-feeds.js';
 import { type HandlerMethod, workerMethodsOf } from '../nest/pipeline/worker-methods.js';
 import { acceptsKeys } from '../nest/services/client-access.js';
 import type { Grant } from './grant.interface.js';
-import { NestEnhancers } from '../nest/internals/nest-enhancers.js';
 
 /** What makes it safe to resend a call: it changes nothing, it has an idempotency key, or nothing does. */
 export type CallMode = 'readOnly' | 'keyed' | 'once';
@@ -52,24 +51,11 @@ export class ClassPermits {
   private readonly handlers: ReadonlyMap<string, HandlerMethod>;
   private readonly feeds: ReadonlySet<string>;
   private readonly writeMode: CallMode;
-  /** The methods whose payload has no pipe. */
-  private readonly unpiped: readonly string[];
 
   constructor(private readonly worker: Type<object>) {
     this.handlers = new Map(workerMethodsOf(worker).handlers.map((handler) => [handler.name, handler]));
     this.feeds = new Set(feedsOf(worker, []).feeds?.keys());
     this.writeMode = acceptsKeys(worker) ? 'keyed' : 'once';
-    this.unpiped = [...this.handlers.keys()].filter((method) =>
-      NestEnhancers.hasUnpipedPayload(worker, method),
-    );
-  }
-
-  /** Returns the methods for which the client may choose a payload that no pipe of the class checks. */
-  uncheckedIn({ call, cast, live, stream, feed, data }: Permit): string[] {
-    const granted = [call, cast, live, stream, new Set(feed.values())];
-    return this.unpiped.filter(
-      (method) => !data.has(method) && granted.some((methods) => methods.has(method)),
-    );
   }
 
   /** @throws SwarmConfigurationError listing everything that is wrong with the grant */

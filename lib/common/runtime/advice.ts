@@ -1,5 +1,5 @@
 /** The checks that apply in every environment. */
-export const GENERAL_WARNINGS = ['global-pipes', 'presence-parse'] as const;
+export const GENERAL_WARNINGS = ['presence-parse'] as const;
 
 /** The checks that apply only with `NODE_ENV=production`, in the order in which they're logged. */
 export const PRODUCTION_WARNINGS = [

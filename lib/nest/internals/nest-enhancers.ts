@@ -17,6 +17,7 @@ import { ApplicationConfig, ExternalContextCreator, type ModuleRef, type NestCon
 import { ExternalExceptionFilterContext } from '@nestjs/core/exceptions/external-exception-filter-context.js';
 import { InterceptorsConsumer } from '@nestjs/core/interceptors/interceptors-consumer.js';
 import { PipesContextCreator } from '@nestjs/core/pipes/pipes-context-creator.js';
+import { SwarmConfigurationError } from '../../common/errors/index.js';
 import { decoratedParameters } from './handler-metadata.js';
 import type { Provider } from './dependencies.js';
 
@@ -24,14 +25,11 @@ import type { Provider } from './dependencies.js';
 export interface ParameterPipes {
   /** Global, class-level, and method-level pipes. They apply to every parameter except `@Ctx`. */
   readonly shared: PipeTransform[];
-  /** The global pipes that run before `shared`, but only for browsers' messages. */
-  readonly forGateway: readonly PipeTransform[];
+  /** The global pipes that `shared` lacks, for browsers' messages. It's `undefined` if the application has no global pipes. */
+  readonly forGateway: readonly PipeTransform[] | undefined;
   /** Resolves the pipes declared on one parameter to instances. */
   resolve(pipes: readonly unknown[]): PipeTransform[];
 }
-
-/** The `inheritAppConfig` option. */
-export type InheritedConfig = boolean | { readonly pipes: 'gateway' };
 
 type Callback = (...args: unknown[]) => unknown;
 
@@ -62,30 +60,25 @@ class UnhandledErrorFilter implements ExceptionFilter {
  * global enhancers.
  */
 export class NestEnhancers {
-  /** True if the application has global pipes that don't check browsers' messages. */
-  readonly skipsGlobalPipes: boolean;
+  private readonly appConfig: ApplicationConfig;
+  /** The global enhancers that apply to every message. */
   private readonly config: ApplicationConfig;
-  /** The application's configuration, if only browsers' messages inherit its pipes. */
-  private readonly gatewayConfig: ApplicationConfig | undefined;
   private readonly contexts: ExternalContextCreator;
   private readonly container: NestContainer;
   private readonly pipes: PipesContextCreator;
 
   /**
-   * @param inheritAppConfig which of the application's global enhancers apply
+   * @param inheritAppConfig true if the application's global enhancers apply to every message
    * @param contextType what `ExecutionContext.getType()` returns
    */
   constructor(
     moduleRef: ModuleRef,
-    inheritAppConfig: InheritedConfig,
+    inheritAppConfig: boolean,
     readonly contextType = 'swarm',
   ) {
     const container = (moduleRef as unknown as { readonly container: NestContainer }).container;
-    const global = container.applicationConfig ?? new ApplicationConfig();
-    this.config = inheritAppConfig === true ? global : new ApplicationConfig();
-    this.gatewayConfig = typeof inheritAppConfig === 'object' ? global : undefined;
-    this.skipsGlobalPipes =
-      !inheritAppConfig && global.getGlobalPipes().length + global.getGlobalRequestPipes().length > 0;
+    this.appConfig = container.applicationConfig ?? new ApplicationConfig();
+    this.config = inheritAppConfig ? this.appConfig : new ApplicationConfig();
     this.container = Object.create(container, { applicationConfig: { value: this.config } }) as NestContainer;
     this.contexts = ExternalContextCreator.fromContainer(this.container);
     // Leave Observables unconverted. Nest's conversion ignores deadlines and throws on an empty Observable.
@@ -98,13 +91,24 @@ export class NestEnhancers {
     const scoped = [
       ...this.config.getGlobalRequestGuards(),
       ...this.config.getGlobalRequestInterceptors(),
-      ...(this.gatewayConfig ?? this.config).getGlobalRequestPipes(),
+      ...this.config.getGlobalRequestPipes(),
       ...this.config.getGlobalRequestFilters(),
     ];
     return scoped.map(
       (wrapper) =>
         `inheritAppConfig: the global ${wrapper.name} is request-scoped, but messages have no request; give it the default scope`,
     );
+  }
+
+  /** Like `problems`, for the global pipes that only browsers' messages need. */
+  gatewayProblems(): string[] {
+    if (this.config === this.appConfig) return [];
+    return this.appConfig
+      .getGlobalRequestPipes()
+      .map(
+        (wrapper) =>
+          `the global ${wrapper.name} is request-scoped, so it can't check browsers' payloads; give it the default scope, or move it to your controllers with @UsePipes()`,
+      );
   }
 
   /**
@@ -140,19 +144,11 @@ export class NestEnhancers {
     return [...names];
   }
 
-  /** True if a handler takes its payload, and neither the class, the method, nor the parameter has a pipe. */
-  static hasUnpipedPayload(cls: Type<object>, method: string): boolean {
-    if (hasEnhancer(PIPES_METADATA, cls, method)) return false;
-    const parameters = decoratedParameters(cls, method);
-    if (parameters.length === 0) return methodOf(cls, method).length > 0;
-    return parameters.some(({ kind, pipes }) => kind === 'payload' && !pipes?.length);
-  }
-
   pipesFor(provider: Provider, cls: Type<object>, method: string): ParameterPipes {
     const moduleKey = moduleKeyOf(provider);
     return {
       shared: this.pipes.create(provider.instance, methodOf(cls, method), moduleKey),
-      forGateway: this.gatewayConfig?.getGlobalPipes() ?? [],
+      forGateway: this.gatewayPipes(),
       resolve: (pipes) => {
         this.pipes.setModuleContext(moduleKey);
         return this.pipes.createConcreteContext<unknown[], PipeTransform[]>([...pipes]);
@@ -236,6 +232,18 @@ export class NestEnhancers {
       const reply: unknown = handler.invokeCustomFilters(error, arguments_);
       return reply === NOT_CAUGHT ? undefined : reply;
     };
+  }
+
+  private gatewayPipes(): ParameterPipes['forGateway'] {
+    const problems = this.gatewayProblems();
+    // A node without a gateway starts anyway, but another node's gateway can reach its workers.
+    const refuse = (): never => {
+      throw new SwarmConfigurationError(problems, "a browser's payload cannot be checked");
+    };
+    if (problems.length > 0) return [{ transform: refuse }];
+    const pipes = this.appConfig.getGlobalPipes();
+    if (pipes.length === 0) return undefined;
+    return this.config === this.appConfig ? [] : pipes;
   }
 }
 

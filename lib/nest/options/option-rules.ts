@@ -45,12 +45,6 @@ export const memoryLimit: Rule = (value) =>
     ? undefined
     : `must be false or a number of bytes, at least ${MIN_MEMORY_BYTES} (32 MiB), not ${describeValue(value)}`;
 
-export const inheritAppConfig: Rule = (value) =>
-  typeof value === 'boolean' ||
-  (isRecord(value) && value['pipes'] === 'gateway' && Object.keys(value).length === 1)
-    ? undefined
-    : "must be true, false, or exactly { pipes: 'gateway' }";
-
 export const ignoreWarnings: Rule = (value) => {
   if (!Array.isArray(value))
     return `must be an array, such as ['worker-type:Cart'], not ${describeValue(value)}`;

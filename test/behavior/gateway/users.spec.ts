@@ -6,9 +6,11 @@ import {
   HttpException,
   Inject,
   NotFoundException,
+  Scope,
   SerializeOptions,
   UseInterceptors,
 } from '@nestjs/common';
+import { APP_PIPE } from '@nestjs/core';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { firstValueFrom, Subject } from 'rxjs';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -126,6 +128,7 @@ class Show {
 
 const doublingPipe = {
   transform(value: unknown) {
+    if (value === undefined) return value;
     if (typeof value !== 'number') throw new BadRequestException();
     return value * 2;
   },
@@ -143,7 +146,7 @@ async function start(isRemote = false, swarm: SwarmModuleOptions = {}) {
     site.gateway.ticket('show', Show, { ...grant, create: true, caller: { id: 7 } }).ticket;
   const visit = (grant: Partial<Grant<Show>>) => new User(site, () => ticket(grant)).room;
   const warnings = () => site.logs.flatMap((line) => /^\[(\S+)\]/.exec(line)?.[1] ?? []);
-  return { registry, show: registry.ref('show', Show), ticket, visit, warnings };
+  return { registry, show: registry.ref('show', Show), visit, warnings };
 }
 
 function follow(ref: WorkerRef<Show>) {
@@ -206,7 +209,7 @@ describe.each([false, true])('with the worker on another node: %s', (isRemote) =
   });
 
   it("runs global pipes only for browsers' payloads", async () => {
-    const { show, visit, warnings } = await start(isRemote, { inheritAppConfig: { pipes: 'gateway' } });
+    const { show, visit, warnings } = await start(isRemote);
     const page = visit({ call: ['echo'], live: ['echo'], stream: ['echo'] });
     await expect(page.call('echo', '1')).rejects.toMatchObject({ status: 400 });
     expect(await collect(page.stream('echo', 1))).toEqual([[2, 0]]);
@@ -273,14 +276,31 @@ it('refuses a Blob, and an instance in an output', async () => {
   await expect(show.call('write', null)).rejects.toThrow('instance of Person');
 });
 
-it('warns once about a granted payload that global pipes skip', async () => {
-  const { ticket, warnings } = await start();
-  ticket({ call: ['buy', 'ask', 'echo'], data: { echo: 1 } });
-  expect(warnings()).toEqual([]);
-  ticket({ feed: { buyers: 'echo' } });
-  expect(warnings()).toEqual(['global-pipes:Show']);
-  ticket({ call: ['echo'] });
-  expect(warnings()).toHaveLength(1);
+it("runs global pipes once for a browser's payload with inheritAppConfig", async () => {
+  const { visit } = await start(false, { inheritAppConfig: true });
+  expect(await visit({ call: ['echo'] }).call('echo', 1)).toEqual([2, 0]);
+});
+
+describe('a request-scoped global pipe', () => {
+  class TenantPipe {
+    transform = (value: unknown) => value;
+  }
+  const module = { providers: [{ provide: APP_PIPE, useClass: TenantPipe, scope: Scope.REQUEST }] };
+
+  it("fails a gateway's startup", async () => {
+    await expect(Site.start({ module })).rejects.toMatchObject({
+      faults: [expect.stringContaining('TenantPipe is request-scoped')],
+    });
+  });
+
+  it("fails only browsers' messages on a host without a gateway", async () => {
+    const host = await Site.start({ module, hasGateway: false });
+    const site = await Site.start({ joins: host, swarm: { node: { hosting: false } } });
+    await site.app.get(SwarmCluster).ready({ nodes: 2 });
+    await expect(new User(site).room.call('echo', 1)).rejects.toMatchObject({ status: 500 });
+    expect(site.logs.join()).toContain('TenantPipe is request-scoped');
+    expect(await site.room.call('echo', 1)).toBe(1);
+  });
 });
 
 describe('ref.as()', () => {
@@ -341,9 +361,9 @@ describe('with DTOs and the serializer', () => {
     }
   }
 
-  async function open() {
+  async function open(inheritAppConfig = false) {
     const site = await Site.start({
-      swarm: { inheritAppConfig: { pipes: 'gateway' } },
+      swarm: { inheritAppConfig },
       module: { providers: [Desk] },
       beforeListen: (app) => app.useGlobalPipes({ transform: (value) => value }),
     });
@@ -373,8 +393,8 @@ describe('with DTOs and the serializer', () => {
     expect(JSON.stringify(items)).not.toContain('secret');
   });
 
-  it('gives pipes only JSON for a class', async () => {
-    const page = await open();
+  it.each([false, true])('gives pipes only JSON for a class, with inheritAppConfig %s', async (inherits) => {
+    const page = await open(inherits);
     expect(await page.call('typed', { at: new Date(0) })).toEqual({ at: new Date(0).toJSON() });
     for (const value of [Uint8Array.of(1), new Map([[1, 2]]), new Set([1]), 1n, NaN]) {
       await expect(page.call('typed', { items: [value] })).rejects.toMatchObject({
