@@ -1,6 +1,3 @@
-/** The checks that apply in every environment. */
-export const GENERAL_WARNINGS = ['presence-parse'] as const;
-
 /** The checks that apply only with `NODE_ENV=production`, in the order in which they're logged. */
 export const PRODUCTION_WARNINGS = [
   'no-store',
@@ -11,7 +8,7 @@ export const PRODUCTION_WARNINGS = [
   'tls-expiry',
 ] as const;
 
-export type WarningId = (typeof GENERAL_WARNINGS | typeof PRODUCTION_WARNINGS)[number];
+export type WarningId = (typeof PRODUCTION_WARNINGS)[number];
 
 /** A warning that has an ID, and an entry in docs/reference/warnings.md. Its texts are sentences without the final period. */
 export interface Advice {

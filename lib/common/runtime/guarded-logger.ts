@@ -30,7 +30,7 @@ export class GuardedLogger implements KernelLogger {
     this.write('verbose', message);
   }
 
-  private write(level: Exclude<keyof KernelLogger, 'advise'>, message: string): void {
+  private write(level: keyof KernelLogger, message: string): void {
     try {
       this.logger[level](escaped(message));
     } catch {

@@ -11,7 +11,7 @@ import { nameProblem } from '../../kernel/workers/api/name-rules.js';
 import { MessageTracer } from '../context/message-tracer.js';
 import { SwarmLinks } from '../../stores/backend/swarm-links.js';
 import { StateStore } from '../../stores/backend/state-store.js';
-import { GENERAL_WARNINGS, PRODUCTION_WARNINGS } from '../../common/runtime/advice.js';
+import { PRODUCTION_WARNINGS } from '../../common/runtime/advice.js';
 import type { Rule } from '../pipeline/worker-options-problems.js';
 import { isRecord } from '../../common/collections/type-guards.js';
 
@@ -48,7 +48,7 @@ export const memoryLimit: Rule = (value) =>
 export const ignoreWarnings: Rule = (value) => {
   if (!Array.isArray(value))
     return `must be an array, such as ['worker-type:Cart'], not ${describeValue(value)}`;
-  const ids: readonly unknown[] = [...GENERAL_WARNINGS, ...PRODUCTION_WARNINGS];
+  const ids: readonly unknown[] = PRODUCTION_WARNINGS;
   const wrong = value.filter((entry) => typeof entry !== 'string' || !ids.includes(entry.split(':')[0]));
   return wrong.length > 0
     ? `doesn't know ${wrong.map((entry) => describeValue(entry)).join(', ')}; the IDs are ${ids.join(', ')}`

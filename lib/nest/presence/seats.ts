@@ -1,6 +1,10 @@
 // This node's members of one worker. It sends their changes in one call at a time, so a newer position replaces one
 // that is still waiting, and repeats each call until the worker has accepted it.
-import { MailboxFullError, PayloadTooLargeError } from '../../common/errors/index.js';
+import {
+  MailboxFullError,
+  PayloadTooLargeError,
+  SwarmConfigurationError,
+} from '../../common/errors/index.js';
 import { copyMemberValue } from '../../common/payload/member-value.js';
 import { MAX_MEMBERS } from '../../common/presence/presence-limits.js';
 import { emptyAsyncContext } from '../../common/runtime/node-async-context.js';
@@ -8,6 +12,7 @@ import { promiseWithResolvers } from '../../common/runtime/promise-with-resolver
 import type { Timer } from '../../common/runtime/runtime.interface.js';
 import {
   type ChangesOutcome,
+  type DataFailure,
   type GraceQuota,
   type MemberChange,
   type MemberChanges,
@@ -52,6 +57,8 @@ export interface SeatsOwner {
 interface HeldSeat extends NewSeat, Participant {
   data: unknown;
   hasStarted: boolean;
+  /** Resolves the seat's `ended`. */
+  resolve(error: Error | undefined): void;
   /** The next change to send. */
   next: MemberChange[0];
   /** True if the worker may know the seat. */
@@ -92,6 +99,7 @@ export class Seats {
     const seat: HeldSeat = {
       ...given,
       hasStarted: false,
+      resolve,
       next: 'enter',
       wasSent: earlier?.wasSent === true,
       valid: undefined,
@@ -99,15 +107,6 @@ export class Seats {
         resolve(error);
         this.forget(seat);
       },
-    };
-    const exit = (how: 'leave' | 'drop'): void => {
-      if (!this.isSeated(seat)) return;
-      resolve(undefined);
-      seat.next = how;
-      // If the worker ends first, this must not create another one.
-      seat.hasStarted = true;
-      if (seat.wasSent) this.queue(seat);
-      else this.forget(seat);
     };
     if (earlier && earlier.epoch > seat.epoch) resolve(undefined);
     else if (!earlier && this.held.size >= MAX_MEMBERS) resolve(this.fullError());
@@ -120,8 +119,8 @@ export class Seats {
       id: seat.id,
       ended,
       update: (data) => this.update(seat, data),
-      leave: () => exit('leave'),
-      drop: () => exit('drop'),
+      leave: () => this.exit(seat, 'leave'),
+      drop: () => this.exit(seat, 'drop'),
     };
   }
 
@@ -153,11 +152,21 @@ export class Seats {
     if (!this.isSeated(seat)) return;
     try {
       seat.data = copyMemberValue(this.parts.tools.codec, data, 'data', seat.instances, seat.epoch > 0);
-    } catch {
+      this.queue(seat);
+    } catch (error) {
       // The data usually comes straight from a socket, whose listener would crash the process by throwing.
-      return;
+      this.exit(seat, 'leave', error as Error);
     }
-    this.queue(seat);
+  }
+
+  private exit(seat: HeldSeat, how: 'leave' | 'drop', error?: Error): void {
+    if (!this.isSeated(seat)) return;
+    seat.resolve(error);
+    seat.next = how;
+    // If the worker ends first, this must not create another one.
+    seat.hasStarted = true;
+    if (seat.wasSent) this.queue(seat);
+    else this.forget(seat);
   }
 
   private forget(seat: HeldSeat): void {
@@ -223,6 +232,8 @@ export class Seats {
     seat.hasStarted = true;
     if (kind === 'leave' || kind === 'drop') return this.forget(seat);
     if (outcome.refused.includes(id)) return seat.end(this.fullError());
+    const failure = outcome.failed?.find(([other]) => other === id)?.[1];
+    if (failure) return this.exit(seat, 'leave', errorOf(failure));
     if (!outcome.invalid.includes(id)) {
       seat.valid = { data };
       if (seat.next === 'enter') seat.next = 'update';
@@ -238,6 +249,17 @@ export class Seats {
   private fullError(): MailboxFullError {
     return new MailboxFullError(this.name, MAX_MEMBERS, `"${this.name}" already has ${MAX_MEMBERS} members`);
   }
+}
+
+function errorOf(failure: DataFailure): Error {
+  if (failure.reason === 'tooLarge')
+    return new PayloadTooLargeError(
+      "the result of the presence's parse function",
+      failure.bytes,
+      failure.maxBytes,
+    );
+  const fault = `the presence of ${failure.type} has no parse function; validate the data with new Presence({ parse }), or enter with null`;
+  return new SwarmConfigurationError([fault], "a browser's presence data was rejected");
 }
 
 function changeOf({ next, id, epoch, data, user, quota }: HeldSeat): MemberChange {

@@ -145,8 +145,7 @@ async function start(isRemote = false, swarm: SwarmModuleOptions = {}) {
   const ticket = (grant: Partial<Grant<Show>>) =>
     site.gateway.ticket('show', Show, { ...grant, create: true, caller: { id: 7 } }).ticket;
   const visit = (grant: Partial<Grant<Show>>) => new User(site, () => ticket(grant)).room;
-  const warnings = () => site.logs.flatMap((line) => /^\[(\S+)\]/.exec(line)?.[1] ?? []);
-  return { registry, show: registry.ref('show', Show), visit, warnings };
+  return { registry, show: registry.ref('show', Show), visit, logs: site.logs };
 }
 
 function follow(ref: WorkerRef<Show>) {
@@ -209,7 +208,7 @@ describe.each([false, true])('with the worker on another node: %s', (isRemote) =
   });
 
   it("runs global pipes only for browsers' payloads", async () => {
-    const { show, visit, warnings } = await start(isRemote);
+    const { show, visit } = await start(isRemote);
     const page = visit({ call: ['echo'], live: ['echo'], stream: ['echo'] });
     await expect(page.call('echo', '1')).rejects.toMatchObject({ status: 400 });
     expect(await collect(page.stream('echo', 1))).toEqual([[2, 0]]);
@@ -220,7 +219,20 @@ describe.each([false, true])('with the worker on another node: %s', (isRemote) =
     expect(await firstValueFrom(show.as({ id: 1 }).live('echo', 1))).toEqual([1, 0]);
     await show.as({ id: 1 }).call('buy');
     await eventually(() => expect(items.at(-1)).toEqual([2, 1]));
-    expect(warnings()).toEqual([]);
+  });
+
+  it("fails a browser's seat that has data if the presence has no parse", async () => {
+    const { visit, logs } = await start(isRemote);
+    const page = visit({ presence: 'Eve' });
+    const { items } = watch(page.members());
+    expect(await page.enter('unchecked').ended).toMatchObject({ status: 500 });
+    expect(logs.join()).toContain('the presence of Show has no parse function');
+    const seat = page.enter(null);
+    await eventually(() => expect(items.at(-1)).toMatchObject([{ user: 'Eve', data: null }]));
+    seat.update('unchecked');
+    expect(await seat.ended).toMatchObject({ status: 500 });
+    await eventually(() => expect(items.at(-1)).toEqual([]));
+    expect(JSON.stringify(items)).not.toContain('unchecked');
   });
 
   it("makes an error an instance of its exception's built-in class", async () => {
@@ -243,17 +255,15 @@ describe.each([false, true])('with the worker on another node: %s', (isRemote) =
   });
 });
 
-it("hides members' fields, and warns about a presence without parse", async () => {
-  const { show, visit, warnings } = await start();
+it("hides members' fields", async () => {
+  const { show, visit } = await start();
   const page = visit({ presence: new Person(1) });
   const { items } = watch(page.members());
   show.as({ id: 2 }).enter(new Person(2), new Person(3)).update(new Person(4));
   await eventually(() => expect(items.at(-1)).toMatchObject([{ user: { n: 2 }, data: { n: 4 } }]));
-  expect(warnings()).toEqual([]);
   page.enter(null);
   await eventually(() => expect(items.at(-1)?.[1]?.user).toEqual({ n: 1 }));
   expect(JSON.stringify(items)).not.toContain('secret');
-  expect(warnings()).toEqual(['presence-parse:Show']);
 });
 
 it("doesn't expose a ref's address", async () => {

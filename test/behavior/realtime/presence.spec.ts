@@ -215,17 +215,27 @@ describe('invalid data', () => {
     expect(await ref.call('read')).toEqual({ log: ['+ann', '+bob'], people: 'ann:1 bob:2' });
   });
 
-  it('makes enter() throw, but not update()', async () => {
+  it('makes enter() throw', async () => {
     const lobby = await start(lobbyWith());
     const large = 'x'.repeat(1024);
     expect(() => lobby.ref.enter('ann', large)).toThrow(PayloadTooLargeError);
     expect(() => lobby.ref.enter(large, 1)).toThrow(PayloadTooLargeError);
     expect(() => lobby.ref.enter('ann', () => 1)).toThrow(UnserializableError);
+  });
+
+  it.each([
+    ['is too large', 'x'.repeat(1024), PayloadTooLargeError],
+    ['is too large after parse', 'grow', PayloadTooLargeError],
+    ["can't be serialized", () => 1, UnserializableError],
+  ])('ends the seat if an update %s', async (_, data, error) => {
+    const lobby = await start(lobbyWith({ parse: (given) => (given === 'grow' ? 'x'.repeat(1024) : given) }));
     const [seat, view] = [lobby.ref.enter('ann', 1), watchMembers(lobby.ref)];
-    seat.update(large);
-    seat.update(() => 1);
+    lobby.ref.enter('bob', 2);
     await lobby.advance(0);
-    expect(view.last).toBe('ann:1');
+    seat.update(data);
+    await lobby.advance(0);
+    expect(await seat.ended).toBeInstanceOf(error);
+    expect(view.last).toBe('bob:2');
   });
 
   it('affects no other member, however deeply it is nested', async () => {
@@ -237,12 +247,11 @@ describe('invalid data', () => {
     for (let depth = 0; depth < MAX_DEPTH; depth++) ann.update((nested = [nested]));
     bob.update(1);
     await lobby.advance(0);
-    expect(view.last).toBe('ann:1 bob:1');
+    expect(view.last).toBe('bob:1');
   });
 
   it.each([
     ['a function', () => () => 1],
-    ['too much', () => 'x'.repeat(1024)],
     ['a rejected promise', () => Promise.reject(new Error('async'))],
   ])('includes %s from parse', async (_, result) => {
     const lobby = await start(lobbyWith({ parse: (data) => (data === 'bad' ? result() : data) }));

@@ -31,7 +31,7 @@ class Room {
   @SwarmState() private readonly history = new SwarmList<string>();
   @SwarmState() private readonly visits: string[] = [];
   @SwarmFeed() readonly lines = new Subject<string>();
-  @SwarmPresence() readonly people = new Presence<number, string>();
+  @SwarmPresence() readonly people = new Presence<number, string>({ parse: Number });
 
   @MessagePattern('say')
   say(@Payload() index: number, @Ctx() ctx: SwarmContext): number {

@@ -8,7 +8,7 @@ import { SavedMembers } from './saved-members.js';
 export interface PresenceOptions<Data> {
   /**
    * Validates or converts each member's data, synchronously. If it throws, the member keeps its earlier data. A member
-   * that has none isn't listed until an update passes.
+   * that has none isn't listed until an update passes. Without it, a browser's seat fails unless its data is `null` or `undefined`.
    */
   readonly parse?: ((data: unknown) => Data) | undefined;
   /**

@@ -1,18 +1,28 @@
 // The members of one activation, in memory. It applies the changes that their nodes send, and removes a member whose
 // session has ended once the grace period is over. protocol/presence.ts describes the flow.
 import { freeze } from '../../../common/entries/index.js';
+import { PayloadTooLargeError } from '../../../common/errors/index.js';
 import { messageOf } from '../../../common/errors/thrown.js';
 import { truncate } from '../../../common/errors/truncate.js';
 import type { MemberRow } from '../../../common/presence/member-list.js';
 import { copyMemberValue } from '../../../common/payload/member-value.js';
 import { MAX_MEMBERS, REPEAT_MS } from '../../../common/presence/presence-limits.js';
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
-import type { ChangesOutcome, GraceQuota, MemberChanges, ReplacedSeat } from '../../../protocol/presence.js';
+import type {
+  ChangesOutcome,
+  DataFailure,
+  GraceQuota,
+  MemberChanges,
+  ReplacedSeat,
+} from '../../../protocol/presence.js';
 import { discardIfPromise } from '../../../common/runtime/thenables.js';
 import type { SavedMembers } from '../collections/saved-members.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 
 const MAX_REASON_CHARS = 300;
+
+/** Why data wasn't accepted. A member whose data `parse` has rejected keeps its seat. */
+type Rejection = DataFailure | 'rejected';
 
 export interface LiveMember {
   user: unknown;
@@ -67,19 +77,28 @@ export class LiveMembers {
   }
 
   apply({ session, changes }: MemberChanges): ChangesOutcome {
-    const outcome = { invalid: [] as string[], refused: [] as string[] };
+    const outcome = {
+      invalid: [] as string[],
+      refused: [] as string[],
+      failed: [] as Array<[string, DataFailure]>,
+    };
     for (const change of changes) {
       const [kind, id, epoch] = change;
       const member = this.byId.get(id);
+      let rejection: Rejection | undefined;
       if (member && member.epoch > epoch) this.listener.seatReplaced([session, id, epoch]);
       else if (kind === 'enter') {
         if (!member && this.byId.size >= MAX_MEMBERS) outcome.refused.push(id);
-        else if (!this.enter(session, id, epoch, change[3], change[4])) outcome.invalid.push(id);
+        else rejection = this.enter(session, id, epoch, change[3], change[4]);
       } else if (kind === 'leave') this.remove(id);
       else if (member?.session !== session) continue;
       else if (kind !== 'update') this.drop(id, member, change[3]);
-      else if (this.setData(member, change[3], epoch)) this.listener.dataChanged(id);
-      else outcome.invalid.push(id);
+      else {
+        rejection = this.setData(member, change[3], epoch);
+        if (!rejection) this.listener.dataChanged(id);
+      }
+      if (rejection) outcome.invalid.push(id);
+      if (typeof rejection === 'object') outcome.failed.push([id, rejection]);
     }
     return outcome;
   }
@@ -98,32 +117,38 @@ export class LiveMembers {
     for (const id of this.byId.keys()) this.stopGrace(id);
   }
 
-  /** Returns false if the data is invalid. */
-  private enter(session: string, id: string, epoch: number, data: unknown, user: unknown): boolean {
-    // Only the gateway's seats have an epoch.
-    if (epoch > 0 && !this.saved.parse) this.warnAboutParse();
+  private enter(
+    session: string,
+    id: string,
+    epoch: number,
+    data: unknown,
+    user: unknown,
+  ): Rejection | undefined {
     const known = this.byId.get(id);
     const member = known ?? { user, data: undefined, hasData: false, epoch, session, grace: undefined };
-    const isValid = this.setData(member, data, epoch);
-    if (!isValid && !known) return false;
+    const rejection = this.setData(member, data, epoch);
+    if (rejection && !known) return rejection;
     if (member.session !== undefined && member.session !== session)
       this.listener.seatReplaced([member.session, id, member.epoch]);
     freeze(user, true);
     this.byId.set(id, Object.assign(member, { user, epoch, session }));
     this.stopGrace(id);
     if (member.hasData) this.listener.memberChanged(id);
-    return isValid;
+    return rejection;
   }
 
-  /** Returns false if the data is invalid. */
-  private setData(member: LiveMember, data: unknown, epoch: number): boolean {
+  private setData(member: LiveMember, data: unknown, epoch: number): Rejection | undefined {
     const { parse } = this.saved;
     const { definition, parts } = this.owner.hosted;
+    // Only the gateway's seats have an epoch.
+    const isFromClient = epoch > 0;
+    if (isFromClient && !parse && data !== undefined && data !== null)
+      return { reason: 'unparsed', type: definition.type };
     try {
       const parsed = parse ? parse(data) : data;
       if (discardIfPromise(parsed)) throw new TypeError('it returned a promise, but must be synchronous');
       member.data = parse
-        ? copyMemberValue(parts.codec, parsed, 'data', epoch > 0 ? 'public' : 'flatten', epoch > 0)
+        ? copyMemberValue(parts.codec, parsed, 'data', isFromClient ? 'public' : 'flatten', isFromClient)
         : data;
     } catch (error) {
       const reason = JSON.stringify(truncate(messageOf(error), MAX_REASON_CHARS));
@@ -131,21 +156,12 @@ export class LiveMembers {
         `${definition.type} rejected presence data`,
         `The parse function of ${definition.type}'s presence rejected a member's data in "${this.owner.name}": ${reason}. Later rejections aren't logged`,
       );
-      return false;
+      if (!(error instanceof PayloadTooLargeError)) return 'rejected';
+      return { reason: 'tooLarge', bytes: error.bytes, maxBytes: error.maxBytes };
     }
     freeze(member.data, true);
     member.hasData = true;
-    return true;
-  }
-
-  private warnAboutParse(): void {
-    const { definition, parts } = this.owner.hosted;
-    parts.logger.advise?.({
-      id: 'presence-parse',
-      subject: definition.type,
-      problem: `A browser has entered the presence of ${definition.type}, which has no parse function, so it can send any data to the other members`,
-      remedy: 'Validate the data with new Presence({ parse })',
-    });
+    return undefined;
   }
 
   private drop(id: string, member: LiveMember, quota: GraceQuota | undefined): void {

@@ -40,7 +40,9 @@ export class Room {
   @SwarmState() private history: string[] = [];
   @SwarmFeed() readonly lines = new Subject<string>();
   @SwarmOutput() readonly answer = new TaskOutput<string>();
-  @SwarmPresence() readonly people = new Presence<{ x: unknown }, string>();
+  @SwarmPresence() readonly people = new Presence<{ x: unknown }, string>({
+    parse: (data) => data as { x: unknown },
+  });
 
   constructor(
     @Inject(Probe) private readonly probe: Probe,

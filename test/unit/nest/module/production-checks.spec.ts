@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { MessagePattern } from '@nestjs/microservices';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { GENERAL_WARNINGS, PRODUCTION_WARNINGS } from '../../../../lib/common/runtime/advice.js';
+import { PRODUCTION_WARNINGS } from '../../../../lib/common/runtime/advice.js';
 import type { Runtime } from '../../../../lib/common/runtime/runtime.interface.js';
 import {
   OnHandoff,
@@ -129,5 +129,5 @@ it('checks the certificate daily, and warns 14 days before it expires', () => {
 
 it('has an entry for each ID in docs/reference/warnings.md', () => {
   const headings = readFileSync('docs/reference/warnings.md', 'utf8').match(/(?<=^### ).+/gm);
-  expect(headings).toEqual([...GENERAL_WARNINGS, ...PRODUCTION_WARNINGS]);
+  expect(headings).toEqual(PRODUCTION_WARNINGS);
 });
