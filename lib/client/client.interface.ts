@@ -129,7 +129,8 @@ export interface RemoteWorker<A extends TicketApi = TicketApi> {
   /** Emits the worker's members now, and whenever they change. */
   members(): ObservableSource<Array<RemoteMember<A['presence']['data'], A['presence']['user']>>>;
   /**
-   * Makes this client a member, as the user that its ticket names.
+   * Makes this client a member, as the user that its ticket names. If a later ticket names another, the seat ends with
+   * `ERR_SWARM_USER_CHANGED`.
    *
    * @throws SwarmClientError with status 413 if the data exceeds 1 KiB
    */
@@ -152,8 +153,8 @@ export interface SwarmClient {
   /** Emits the state of the connection and the last error, now and whenever they change. */
   readonly status: ObservableSource<ClientStatus>;
   /**
-   * Ends all requests and forgets all tickets. Call it after a logout and after a login. You can use the client again
-   * afterward, and mounted React hooks start over.
+   * Ends all requests and forgets all tickets. Call it after a logout, a login, or a change of tenant. You can use the
+   * client again afterward. Mounted React hooks start over, but `useSeat()` waits for its next update.
    */
   close(): void;
 }

@@ -51,7 +51,7 @@ let clients = 0;
 export function createClient(options: ClientOptions = {}): SwarmClient {
   const key = `${++clients}:`;
   const sessions = new Map<string, Session>();
-  const restarts: Restarts = { listeners: new Set(), closes: 0 };
+  const restarts: Restarts = { listeners: new Set(), changes: 0 };
   const [connected, setConnected] = variable(key, false);
   const [status, report] = trackStatus(`${key}status`, () =>
     sessions.size > 0 ? link.isOpen && !all().some((session) => session.isStalled) : undefined,
@@ -110,6 +110,7 @@ export function createClient(options: ClientOptions = {}): SwarmClient {
       for (const session of all()) session.formerSubject = undefined;
       restartHooks(false);
     },
+    userChanged: () => void restarts.changes++,
     ended(url) {
       sessions.delete(url);
       if (sessions.size === 0) link.close();
@@ -140,7 +141,7 @@ export function createClient(options: ClientOptions = {}): SwarmClient {
       for (const session of ended.values()) session.end();
       report(null);
       closed = ended;
-      restarts.closes++;
+      restarts.changes++;
       restartHooks(true);
       closed = undefined;
       isUnusedSinceClose = true;

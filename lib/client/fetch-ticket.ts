@@ -1,5 +1,6 @@
 import type { ClientOptions } from './client.interface.js';
 import type { Failure } from './protocol.js';
+import type { Ticket } from './ticket.interface.js';
 
 const TIMEOUT_MS = 10_000;
 /** `fetch` throws a `TypeError` for a network failure, like most bugs do, so only the text tells them apart. */
@@ -11,7 +12,7 @@ export interface TicketFailure extends Failure {
 }
 
 /** Resolves to the ticket or a failure. Never rejects. */
-export function fetchTicket(url: string, options: ClientOptions): Promise<string | TicketFailure> {
+export function fetchTicket(url: string, options: ClientOptions): Promise<Ticket | TicketFailure> {
   const abort = new AbortController();
   const post = (): Promise<Response> =>
     fetch(url, { method: 'POST', credentials: 'include', signal: abort.signal });
@@ -37,7 +38,7 @@ export function fetchTicket(url: string, options: ClientOptions): Promise<string
 async function request(
   url: string,
   fetch: NonNullable<ClientOptions['fetch']>,
-): Promise<string | TicketFailure> {
+): Promise<Ticket | TicketFailure> {
   const response = await fetch(url);
   // A function that returns nothing would otherwise throw an error that looks like a response's.
   if (!response) throw new TypeError('there is no response');
@@ -48,8 +49,8 @@ async function request(
     // A body that isn't JSON is final, whereas one that was cut off is worth a retry.
     if (error.name !== 'SyntaxError' && status < 400) throw error;
   });
-  const { ticket, message } = (body ?? {}) as Record<string, unknown>;
-  if (status < 300 && typeof ticket === 'string') return ticket;
+  const { ticket, digests, message } = (body ?? {}) as Record<string, unknown>;
+  if (status < 300 && typeof ticket === 'string') return { ticket, digests } as Ticket;
   const text = typeof message === 'string' ? message : fallback;
   return status < 400 ? noTicket('invalid', 500, text, body) : noTicket('refused', status, text, body);
 }

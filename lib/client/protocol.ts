@@ -71,6 +71,12 @@ export const NOT_SENT: Failure = {
   message: "the request wasn't sent, because it timed out or its session ended",
 };
 
+export const USER_CHANGED: Failure = {
+  status: 409,
+  code: 'ERR_SWARM_USER_CHANGED',
+  message: 'the seat has ended, because the new ticket is for another user or worker',
+};
+
 export function tooLarge(maxBytes: number): Failure {
   return {
     status: 413,

@@ -1,6 +1,6 @@
 // React hooks for the client. They subscribe in effects, so they do nothing during server rendering.
 import { useCallback, useEffect, useRef, useState } from 'react';
-import { guarded, reportUncaught } from './callbacks.js';
+import { reportUncaught } from './callbacks.js';
 import type { SwarmClientError } from './client.error.js';
 import type {
   ClientStatus,
@@ -10,6 +10,7 @@ import type {
   Source,
   SwarmClient,
 } from './client.interface.js';
+import { USER_CHANGED } from './protocol.js';
 import type { RestartableSource } from './source.js';
 import type { TicketApi } from './ticket.interface.js';
 
@@ -55,6 +56,9 @@ export function useFeed<Snapshot, Event>(
 /**
  * Enters a worker's presence while the component is mounted, and returns a stable function that updates the member's
  * data. If the seat fails, its error is reported as uncaught.
+ *
+ * The seat ends when the user changes, because its data is the previous user's. It enters again at the next update or
+ * mount, so give the component the user's ID as its `key`.
  */
 export function useSeat<A extends TicketApi>(
   worker: RemoteWorker<A>,
@@ -62,41 +66,43 @@ export function useSeat<A extends TicketApi>(
 ): (data: A['presence']['data']) => void {
   type Data = A['presence']['data'];
   const members: RestartableSource<unknown> = worker.members();
-  const seat = useRef<RemoteSeat<Data> | undefined>(undefined);
   // A child's effect runs before this hook's, so its update has to wait for the seat.
   const rendered = useRef({ members, initial });
   const updated = useRef<{ readonly key: string; readonly data: Data } | undefined>(undefined);
-  const [restarts, setRestarts] = useState(0);
+  const send = useRef<((data: Data) => void) | undefined>(undefined);
   rendered.current = { members, initial };
-  const latest = (): Data => (updated.current ? updated.current.data : rendered.current.initial);
   useEffect(
     () =>
       acrossLogins(members, (isRestart, ended) => {
+        let seat: RemoteSeat<Data> | undefined;
+        const enter = (data: Data): void => {
+          seat = worker.enter(data);
+          void seat.ended.then((error) => {
+            if (error?.code === USER_CHANGED.code) return void (seat = undefined);
+            ended();
+            // After a logout, the route is expected to refuse.
+            if (error && !(isRestart && error.code === 'ERR_SWARM_NO_TICKET')) reportUncaught(error);
+          });
+        };
         if (isRestart || updated.current?.key !== loginKeyOf(members)) updated.current = undefined;
-        if (isRestart) setRestarts((count) => count + 1);
-        const own = (seat.current = worker.enter(latest()));
-        void own.ended.then((error) => {
-          ended();
-          // After a logout, the route is expected to refuse.
-          if (error && !(isRestart && error.code === 'ERR_SWARM_NO_TICKET')) reportUncaught(error);
-        });
-        return own.leave;
+        if (!isRestart) enter(updated.current ? updated.current.data : rendered.current.initial);
+        send.current = (data) => (seat ? seat.update(data) : enter(data));
+        return () => {
+          send.current = undefined;
+          seat?.leave();
+        };
       }),
     [members.key],
   );
-  // `close()` comes before the render that has the next user's `initial`. The seat is still waiting for its ticket.
-  useEffect(() => {
-    if (restarts > 0) guarded(() => seat.current?.update(latest()));
-  }, [restarts]);
   return useCallback((data) => {
-    seat.current?.update(data);
+    send.current?.(data);
     updated.current = { key: loginKeyOf(rendered.current.members), data };
   }, []);
 }
 
 /** Returns a key that also changes with the user. */
 function loginKeyOf(source: RestartableSource<unknown>): string {
-  return `${source['~restarts']?.closes} ${source.key}`;
+  return `${source['~restarts']?.changes} ${source.key}`;
 }
 
 /** Runs an effect, and runs it again after `client.close()`. If that run ends, the next login gets another one. */

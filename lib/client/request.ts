@@ -1,5 +1,6 @@
 import type { SwarmClientError } from './client.error.js';
 import type { RequestKind } from './protocol.js';
+import type { Ticket } from './ticket.interface.js';
 
 /** What to ask of a worker, and where its replies go. */
 export interface RequestSpec {
@@ -21,6 +22,8 @@ export interface Request extends RequestSpec {
   /** True if the request has to be sent, or sent again. */
   isDue: boolean;
   wasSent?: boolean;
+  /** Those of the session's ticket when the request was made, or of its first ticket. */
+  digests: Ticket['digests'];
   /** The worker's incarnation when the request was first sent. */
   incarnation?: string;
   hasItems?: boolean;

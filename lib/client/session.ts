@@ -2,6 +2,8 @@
 //
 // The gateway forgets a session when the connection is lost, or when the ticket expires or changes. The session then
 // opens again under a new ID, so that late notices are ignored, and resends its requests in their original order.
+//
+// A new ticket may be for another user or tenant. Only subscriptions continue with it, because they run as nobody.
 import { backoffMs } from './backoff.js';
 import { guarded } from './callbacks.js';
 import { SwarmClientError } from './client.error.js';
@@ -17,8 +19,10 @@ import {
   OUTCOME_UNKNOWN,
   type Patch,
   tooLarge,
+  USER_CHANGED,
 } from './protocol.js';
 import type { Request, RequestSpec } from './request.js';
+import type { Ticket } from './ticket.interface.js';
 
 /** How long a session without requests stays open. */
 const IDLE_MS = 30_000;
@@ -47,6 +51,8 @@ export interface SessionParts {
   makeRoom(refused: number): boolean;
   /** Called when a request of the page's own has got a ticket. */
   authorized(): void;
+  /** Called when a ticket has another subject than the one before. */
+  userChanged(): void;
   ended(url: string): void;
 }
 
@@ -63,6 +69,8 @@ export class Session {
   ticket: string | undefined;
   /** The readable part of the latest ticket, which is equal for tickets of the same caller and worker. */
   subject: string | undefined;
+  /** Those of the latest ticket that had any. A route of 0.7.0 returns none. */
+  private digests: Ticket['digests'];
   /**
    * The subject before `client.close()`, or an empty string for any, while only hooks that started over use this session.
    * The logout may still be on its way, and the next user must not inherit a ticket.
@@ -105,7 +113,8 @@ export class Session {
   start(spec: RequestSpec): Request {
     const { timeoutMs } = spec;
     const id = this.parts.nextId();
-    const request: Request = { ...spec, id, deadline: timeoutMs ? Date.now() + timeoutMs : 0, isDue: true };
+    const deadline = timeoutMs ? Date.now() + timeoutMs : 0;
+    const request: Request = { ...spec, id, deadline, isDue: true, digests: this.digests };
     this.add(request);
     return request;
   }
@@ -250,26 +259,40 @@ export class Session {
   private async fetch(failures: number): Promise<void> {
     const result = await fetchTicket(this.url, this.parts.options);
     if (this.isEnded) return;
-    this.isRouteFailing = typeof result !== 'string';
-    if (typeof result !== 'string') return this.fetchFailed(result, failures);
+    this.isRouteFailing = 'reason' in result;
+    if ('reason' in result) return this.fetchFailed(result, failures);
+    const { ticket, digests = this.digests } = result;
     if (this.formerSubject === undefined) this.parts.authorized();
-    else if (result.startsWith(this.formerSubject)) return this.end();
+    else if (ticket.startsWith(this.formerSubject)) return this.end();
     this.formerSubject = undefined;
     this.isFetching = false;
     this.parts.report();
-    const [subject] = result.split('.');
+    const [subject] = ticket.split('.');
     const hasChanged = subject !== (this.subject ?? subject);
     this.subject = subject;
-    this.ticket = result;
-    if (this.id) this.parts.link.send(['renew', this.id, result]);
-    // A message must never be sent as another user, or to another worker.
-    if (hasChanged) {
-      this.incarnation = '';
-      this.ownMembers.clear();
-      this.sentCasts.clear();
-      for (const request of [...this.requests.values()]) if (request.deadline) this.abandon(request);
-    }
+    this.ticket = ticket;
+    this.digests = digests;
+    for (const request of [...this.requests.values(), ...this.sentCasts.values()])
+      request.digests ??= digests;
+    // The seats leave before the renewal, which would keep their members for the grace period.
+    if (hasChanged) this.forgetUser();
+    if (this.id) this.parts.link.send(['renew', this.id, ticket]);
     this.scheduleFlush();
+  }
+
+  /** Ends what the previous ticket's user has begun, so that none of it is sent as another user, or to another worker. */
+  private forgetUser(): void {
+    this.incarnation = '';
+    this.ownMembers.clear();
+    this.sentCasts.clear();
+    this.parts.userChanged();
+    for (const request of [...this.requests.values()]) {
+      if (hasCaller(request)) this.abandon(request);
+      else if (request.kind === 'enter') {
+        this.sendFor(request, ['cancel', request.id]);
+        this.finish(request, USER_CHANGED);
+      }
+    }
   }
 
   private fetchFailed(failure: TicketFailure, failures: number): void {
@@ -310,6 +333,12 @@ export class Session {
     if (deadline && timeoutMs <= 0) return this.abandon(request);
     if (kind === 'cast' && this.parts.congestion.isLasting) return this.abandon(request);
     if (link.isClosing) return;
+    const change = hasCaller(request) && changeBetween(request.digests, this.digests);
+    if (change) {
+      const { wasSent } = request;
+      const message = `the request wasn't sent${wasSent ? ' again' : ''}, because the new ticket has another ${change}`;
+      return this.finish(request, { ...(wasSent ? OUTCOME_UNKNOWN : NOT_SENT), message });
+    }
     const isRepeat = (kind === 'call' ? request.wasSent : request.hasItems) === true;
     request.incarnation ??= this.incarnation;
     const frame = `["${kind}",${id},${this.id},${JSON.stringify(name)},${data},${isRepeat},${deadline && link.clock.now + timeoutMs},${JSON.stringify(request.incarnation)}]`;
@@ -344,6 +373,17 @@ export class Session {
     if (this.requests.size === 0 && !this.isEnded) this.idleTimer = setTimeout(() => this.end(), IDLE_MS);
     return true;
   }
+}
+
+/** True for a call, a cast, or a stream, whose handler gets the ticket's caller and request context. */
+function hasCaller({ kind, deadline }: Request): boolean {
+  return deadline > 0 || kind === 'stream';
+}
+
+/** Returns the name of a value that differs between two tickets. */
+function changeBetween(first: Ticket['digests'], second: Ticket['digests']): string | undefined {
+  if (first === second) return undefined;
+  return Object.keys({ ...first, ...second }).find((name) => first?.[name] !== second?.[name]);
 }
 
 /** True if the text has more than `maxBytes` in UTF-8. */

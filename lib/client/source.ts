@@ -5,8 +5,8 @@ import type { ObservableSource, Source, SourceObserver } from './client.interfac
 export interface Restarts {
   /** Called with true after `client.close()`, and with false once the page has used the client again. */
   readonly listeners: Set<(isClose: boolean) => void>;
-  /** The number of `close()` calls, for hidden components, which keep their state but can't listen. */
-  closes: number;
+  /** Increases with each change of user, for hidden components, which keep their state but can't listen. */
+  changes: number;
 }
 
 /** A worker's source, as the React hooks see it. */

@@ -9,9 +9,11 @@ export interface TicketApi {
   presence: { data: unknown; user: unknown };
 }
 
-/** Encrypted permission to use one worker for a limited time. Return it from a controller. */
+/** Encrypted permission to use one worker for a limited time. Return the whole object from a controller. */
 export interface Ticket<A extends TicketApi = TicketApi> {
   readonly ticket: string;
+  /** Hashes of the caller and of each value of the request context, by which the client notices another tenant. */
+  readonly digests?: Readonly<Record<string, string>>;
   /** Never set. It carries the types to the client. */
   readonly '~api'?: A;
 }

@@ -1,3 +1,4 @@
+import type { CallerRefs } from './caller-refs.js';
 import type { CallerShare } from './caller-share.js';
 import type { RequestFrame } from './client-frames.js';
 import type { SendQueue } from './send-queue.js';
@@ -7,6 +8,8 @@ import type { Session } from './session.js';
 export interface Exchange {
   readonly frame: RequestFrame;
   readonly session: Session;
+  /** The session's refs when the request arrived. */
+  readonly callerRefs: CallerRefs;
   readonly sendQueue: SendQueue;
   /** What the caller has in progress on the worker. Don't keep it. */
   readonly share: CallerShare;

@@ -1,5 +1,6 @@
 // One request of a client, from its frame to its last notice.
 import { encode, MAX_REPLY_DEPTH } from '../client/codec.js';
+import type { CallerRefs } from './caller-refs.js';
 import type { CallerShare, CallerShares } from './caller-share.js';
 import type { RequestFrame } from './client-frames.js';
 import type { Controls, Exchange, Updates } from './exchange.interface.js';
@@ -20,6 +21,7 @@ export interface RequestOwner {
 }
 
 export class OpenRequest implements Exchange {
+  readonly callerRefs: CallerRefs;
   private controls: Controls = {};
   private isStarted = false;
   private isEnded = false;
@@ -29,7 +31,9 @@ export class OpenRequest implements Exchange {
     readonly session: Session,
     readonly sendQueue: SendQueue,
     private readonly owner: RequestOwner,
-  ) {}
+  ) {
+    this.callerRefs = session.callerRefs;
+  }
 
   get share(): CallerShare {
     return this.owner.shares.of(this.session.permit);

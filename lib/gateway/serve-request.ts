@@ -17,7 +17,8 @@ import { subjectOf } from './tickets.js';
 export function serveRequest(exchange: Exchange): Controls {
   const { frame, session } = exchange;
   const { kind, name } = frame;
-  const { permit, callerRef } = session;
+  const { permit } = session;
+  const callerRef = exchange.callerRefs.ref;
   const dataFor = (method: string): unknown =>
     permit.data.has(method) ? permit.data.get(method) : decodePayload(frame.payload);
 

@@ -1,5 +1,7 @@
 // Writes and reads the content of tickets. Any node may read a ticket, so the content is part of the client protocol.
+import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
+import type { Ticket } from '../client/ticket.interface.js';
 import { PayloadTooLargeError } from '../common/errors/index.js';
 import type { PayloadCodec } from '../common/payload/payload.interface.js';
 import type { ClientIdentity } from '../nest/services/client-access.js';
@@ -24,8 +26,8 @@ export interface TicketContent {
 
 export interface OpenedTicket extends TicketContent {
   /**
-   * Equal for tickets that allow the same caller to do the same. It ignores the request context, which often has a
-   * request ID.
+   * Equal for tickets that allow the same caller to do the same. It ignores the request context, which
+   * subscriptions don't use.
    */
   readonly fingerprint: string;
 }
@@ -38,7 +40,7 @@ export class Tickets {
   ) {}
 
   /** @throws UnserializableError, or PayloadTooLargeError if a client couldn't send the ticket */
-  write({ permit, identity, expiresAt, stamp, issuer }: TicketContent): string {
+  write({ permit, identity, expiresAt, stamp, issuer }: TicketContent): Ticket<never> {
     const rules = { root: 'grant', instances: 'flatten', maxBytes: this.frameBytes } as const;
     const content = [
       Date.now(),
@@ -52,7 +54,7 @@ export class Tickets {
     const ticket = this.cipher.seal(subjectOf(permit), this.codec.encode(content, rules));
     const maxBytes = this.frameBytes - FRAME_OVERHEAD_BYTES;
     if (ticket.length > maxBytes) throw new PayloadTooLargeError('the ticket', ticket.length, maxBytes);
-    return ticket;
+    return { ticket, digests: this.digestsOf(permit, identity) };
   }
 
   /** Returns `undefined` if the ticket is invalid, has expired, or is from the future. */
@@ -80,6 +82,16 @@ export class Tickets {
       issuer,
       fingerprint: createHash('sha256').update(permit).update(caller).digest('base64url'),
     };
+  }
+
+  /** These aren't part of the subject, because a page of 0.7.0 takes any change of that for another user. */
+  private digestsOf(permit: Permit, { caller, context }: ClientIdentity): Record<string, string> {
+    const digestOf = (bytes: Uint8Array): string => subjectOf(permit, Buffer.from(bytes).toString('base64'));
+    const digests: Record<string, string> = { caller: digestOf(caller) };
+    const rules = { root: 'context', instances: 'flatten', maxBytes: Infinity } as const;
+    for (const [key, value] of Object.entries(context ? (this.codec.decode(context) as object) : {}))
+      digests[`context.${key}`] = digestOf(this.codec.encode(value, rules));
+    return digests;
   }
 }
 

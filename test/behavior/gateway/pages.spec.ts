@@ -168,13 +168,19 @@ describe('a page', () => {
   });
 
   it("doesn't return from the cache as a user who has logged out on another page", async () => {
-    const { web, tab } = await seated();
+    const { web, tab, seat } = await seated();
     tab.fire('pagehide');
     tab.pause();
     await web.advance(1_000);
     tab.user = 'eve';
     tab.resume();
     tab.fire('pageshow');
+    await web.advance(1_000);
+    expect([await seat.ended, await web.ask('online')]).toMatchObject([
+      { code: 'ERR_SWARM_USER_CHANGED' },
+      [],
+    ]);
+    tab.run((wallet) => wallet.enter(0));
     await web.advance(1_000);
     expect(await web.ask('online')).toEqual(['eve']);
   });

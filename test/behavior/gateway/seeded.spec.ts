@@ -2,8 +2,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { RemoteWorker, SwarmClientError } from '../../../lib/client/index.js';
 import { ClientSocket } from '../../../lib/gateway/client-socket.js';
+import { CallerRefs } from '../../../lib/gateway/caller-refs.js';
 import { LiveResult } from '../../../lib/gateway/live-result.js';
-import { Session } from '../../../lib/gateway/session.js';
 import { Random } from '../../unit/transport/support/random.js';
 import { type Tab, VirtualWeb } from './support/virtual-web.js';
 
@@ -116,7 +116,7 @@ async function run(seed: number): Promise<void> {
 
 it.each(SEEDS)('keeps calls, results, and members right with seed %i', run);
 
-const { refTo } = Session.prototype;
+const { refTo } = CallerRefs.prototype;
 const { patchFrom } = LiveResult.prototype;
 
 it.each([
@@ -124,7 +124,7 @@ it.each([
     bug: "a resend's failure leaves its key unused",
     oracle: 'calls',
     inject: () =>
-      vi.spyOn(Session.prototype, 'refTo').mockImplementation(function (this: Session, incarnation) {
+      vi.spyOn(CallerRefs.prototype, 'refTo').mockImplementation(function (this: CallerRefs, incarnation) {
         return refTo.call(this, incarnation, false);
       }),
   },
@@ -132,12 +132,12 @@ it.each([
     bug: 'a first attempt reaches any incarnation',
     oracle: 'calls',
     inject: () =>
-      vi.spyOn(Session.prototype, 'refTo').mockImplementation(function (
-        this: Session,
+      vi.spyOn(CallerRefs.prototype, 'refTo').mockImplementation(function (
+        this: CallerRefs,
         incarnation,
         isResent,
       ) {
-        return isResent ? refTo.call(this, incarnation, true) : this.callerRef;
+        return isResent ? refTo.call(this, incarnation, true) : this.ref;
       }),
   },
   {

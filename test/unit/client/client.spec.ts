@@ -121,6 +121,38 @@ describe('a call', () => {
     expect([socket.idsOf('call').length, socket.idsOf('live').length]).toEqual([1, 2]);
   });
 
+  it.each([
+    ['fails if the next ticket has another context', { 'context.tenant': 'b' }, 0],
+    ['fails if the next ticket has no context', {}, 0],
+    ['is sent if the next ticket is from 0.7.0', undefined, 1],
+  ])('that has waited for its first session %s', async (_, digests, sends) => {
+    const { room, route, greet } = fakeGateway();
+    route.mockResolvedValueOnce(reply(201, { ticket: 'ann.1', digests: { 'context.tenant': 'a' } }));
+    route.mockResolvedValue(reply(201, { ticket: 'ann.2', digests }));
+    const failures: unknown[] = [];
+    room.call('say').catch((error: unknown) => failures.push(error));
+    const socket = await greet();
+    socket.notify([socket.idsOf('open')[0], 'expired']);
+    await advance(0);
+    socket.notify([socket.idsOf('open')[1], 'opened']);
+    await advance(0);
+    const failure = { ...NOT_SENT, message: expect.stringContaining('another context.tenant') };
+    expect([socket.idsOf('call').length, failures]).toMatchObject([sends, sends ? [] : [failure]]);
+  });
+
+  it('gets its reply if a renewal changes the context while it runs', async () => {
+    const { room, route, accept } = fakeGateway();
+    route.mockImplementation(async () =>
+      reply(201, { ticket: 'ann.1', digests: { 'context.id': String(route.mock.calls.length) } }),
+    );
+    const call = room.call('say');
+    const socket = await accept();
+    socket.notify([socket.idsOf('open')[0], 'expiring']);
+    await advance(0);
+    socket.notify([socket.idsOf('call')[0], 'done', 7]);
+    expect([socket.idsOf('renew').length, await call]).toEqual([1, 7]);
+  });
+
   it('ends at close(), like a stream and a subscription', async () => {
     const { client, room, route, accept } = fakeGateway();
     const live = observer();
@@ -282,6 +314,7 @@ it("doesn't list the previous user's member as its own", async () => {
   route.mockResolvedValue(reply(201, { ticket: 'ben.2' }));
   socket.notify([socket.idsOf('open')[0], 'expired']);
   await advance(0);
+  room.enter(1);
   socket.notify([socket.idsOf('open')[1], 'opened']);
   socket.notify([socket.idsOf('enter')[1], 'item', 'ben']);
   const data = ['ann', 'ben'].map((id) => [id, 0, id]);

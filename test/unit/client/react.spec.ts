@@ -1,14 +1,4 @@
-import {
-  act,
-  Activity,
-  createElement,
-  startTransition,
-  StrictMode,
-  use,
-  useEffect,
-  useLayoutEffect,
-  useState,
-} from 'react';
+import { act, Activity, createElement, StrictMode, useEffect, useLayoutEffect } from 'react';
 import { create, type ReactTestRenderer } from 'react-test-renderer';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { useFeed, useLive, useSeat, useStatus } from '../../../lib/client/react.js';
@@ -113,14 +103,11 @@ describe('after close(), mounted hooks', () => {
   async function closeWith(response: ReturnType<typeof reply>) {
     const gateway = fakeGateway();
     const { client, room, route, accept } = gateway;
-    const { results } = await render(() => {
-      useSeat(room, 0);
-      return useLive(room.live('inbox'));
-    });
+    const { results } = await render(() => useLive(room.live('inbox')));
     async function expectToShow(data: string): Promise<void> {
       const socket = await act(accept);
       await act(async () => socket.notify([socket.idsOf('live')[0], 'item', data]));
-      expect([results.at(-1), socket.idsOf('enter').length]).toEqual([{ data, isDone: false }, 1]);
+      expect(results.at(-1)).toEqual({ data, isDone: false });
     }
     await expectToShow("Ann's");
     route.mockResolvedValue(response);
@@ -149,55 +136,76 @@ describe('after close(), mounted hooks', () => {
   });
 });
 
-describe("the next user's seat", () => {
+describe.each(['close()', 'a new cookie'])("after %s, the next user's seat", (cause) => {
   async function seatOfAnn() {
-    const { client, room, route, accept } = fakeGateway();
-    const { results, rerender } = await render(() => {
-      const [initial, setInitial] = useState('initial');
-      return { setInitial, update: useSeat(room, initial) };
-    });
-    await act(accept);
-    route.mockResolvedValue(reply(201, { ticket: 'ben.1' }));
-    const entered = async () => (await act(accept)).sent.slice(1).map((frame) => [frame[0], frame[4]]);
-    return { ...results.at(-1)!, client, rerender, entered };
+    const { client, room, route, accept, sockets } = fakeGateway();
+    const { results, rerender } = await render(() => useSeat(room, 'initial'));
+    const subscribe = () => room.live('stats').subscribe({});
+    subscribe();
+    const socket = await act(accept);
+    const update = results.at(-1)!;
+    update("Ann's draft");
+    async function logInBen(): Promise<void> {
+      route.mockResolvedValue(reply(201, { ticket: 'ben.1' }));
+      if (cause === 'close()') {
+        await act(async () => client.close());
+        subscribe();
+        await act(accept);
+      } else {
+        socket.notify([socket.idsOf('open')[0], 'expired']);
+        await advance(0);
+        socket.notify([socket.idsOf('open')[1], 'opened']);
+      }
+    }
+    async function enteredByBen(): Promise<unknown[]> {
+      await advance(100);
+      const frames = sockets.flatMap(({ sent }) => sent).filter(([kind]) => kind === 'enter');
+      return frames.slice(1).map((frame) => frame[4]);
+    }
+    return { update, rerender, logInBen, enteredByBen };
   }
 
-  it('has no earlier update, even if its component was hidden during the login', async () => {
-    const { client, update, rerender, entered } = await seatOfAnn();
-    update("Ann's draft");
-    await rerender('hidden');
-    await act(async () => client.close());
+  it('enters only at the next update', async () => {
+    const { update, rerender, logInBen, enteredByBen } = await seatOfAnn();
+    await logInBen();
     await rerender('a');
-    expect(await entered()).toEqual([['enter', 'initial']]);
+    expect(await enteredByBen()).toEqual([]);
+    update("Ben's draft");
+    await advance(0);
+    update("Ben's second draft");
+    expect(await enteredByBen()).toEqual(["Ben's draft"]);
   });
 
-  it('has the initial data that was set together with close()', async () => {
-    const { client, setInitial, entered } = await seatOfAnn();
-    await act(async () => {
-      setInitial("Ben's name");
-      client.close();
-    });
-    expect(await entered()).toEqual([['enter', "Ben's name"]]);
+  it('has no earlier update if its component was hidden during the login', async () => {
+    const { rerender, logInBen, enteredByBen } = await seatOfAnn();
+    await rerender('hidden');
+    await logInBen();
+    await rerender('a');
+    expect(await enteredByBen()).toEqual(['initial']);
   });
+});
 
-  it('has the initial data of a deferred render if an effect calls close()', async () => {
-    const { client, room, route, accept } = fakeGateway();
-    let load!: (name: string) => void;
-    const ben = new Promise<string>((resolve) => (load = resolve));
-    const { results } = await render(() => {
-      const [next, setNext] = useState<Promise<string>>();
-      const name = next ? use(next) : "Ann's name";
-      useSeat(room, name);
-      useEffect(() => client.close(), [name]);
-      return setNext;
-    });
-    await act(accept);
-    route.mockResolvedValue(reply(201, { ticket: 'ben.1' }));
-    await act(async () => startTransition(() => results.at(-1)!(ben)));
-    await act(async () => load("Ben's name"));
-    const { sent } = await act(accept);
-    expect(sent.slice(1).map((frame) => [frame[0], frame[4]])).toEqual([['enter', "Ben's name"]]);
-  });
+it('requests one ticket for the updates after a logout, and enters after the next login', async () => {
+  const { client, room, route, accept } = fakeGateway();
+  const update = (await render(() => useSeat(room, 0))).results.at(-1)!;
+  await act(accept);
+  route.mockClear().mockResolvedValue(reply(401, {}));
+  await act(async () => client.close());
+  for (const data of [1, 2, 3]) await act(async () => update(data));
+  expect(route).toHaveBeenCalledTimes(1);
+  route.mockResolvedValue(reply(201, { ticket: 'ben.1' }));
+  await act(async () => client.close());
+  update(4);
+  expect((await act(accept)).sent.find(([kind]) => kind === 'enter')?.[4]).toBe(4);
+});
+
+it("doesn't create a deleted worker again with an update", async () => {
+  const { room, accept } = fakeGateway();
+  const update = (await render(() => useSeat(room, 0))).results.at(-1)!;
+  const socket = await act(accept);
+  await act(async () => socket.notify([socket.idsOf('enter')[0], 'done']));
+  await act(async () => update(1));
+  expect(socket.idsOf('enter')).toHaveLength(1);
 });
 
 it("doesn't delay the next user's requests behind a hook's first ticket", async () => {

@@ -61,6 +61,11 @@ export class Room {
     this.lines.next('x'.repeat(bytes));
   }
 
+  @MessagePattern('bill')
+  bill(): string | undefined {
+    return tenants.getStore();
+  }
+
   @MessagePattern('clear')
   clear(): void {
     this.history = [];

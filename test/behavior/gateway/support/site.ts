@@ -13,6 +13,7 @@ import {
   type SwarmClient,
   type SwarmClientError,
 } from '../../../../lib/client/index.js';
+import type { Ticket } from '../../../../lib/client/ticket.interface.js';
 import {
   type Grant,
   SwarmGateway,
@@ -123,7 +124,12 @@ export class Site {
 
   /** Returns a ticket for the room that allows nearly everything. */
   ticket(changes: Partial<Grant<Room>> = {}): string {
-    return this.gateway.ticket('room', Room, { ...GRANT, ...changes }).ticket;
+    return this.issue(changes).ticket;
+  }
+
+  /** Like `ticket`, but returns the route's whole response. */
+  issue(changes: Partial<Grant<Room>> = {}): Ticket {
+    return this.gateway.ticket('room', Room, { ...GRANT, ...changes });
   }
 
   /** Returns a sample's value, such as that of `connections` or `refusals_total{reason="origin"}`. */
@@ -152,7 +158,7 @@ export class User {
   /** @param route returns a ticket or an HTTP status */
   constructor(
     public site: Site,
-    public route: () => string | number = () => this.site.ticket(),
+    public route: () => Ticket | string | number = () => this.site.issue(),
   ) {
     const connect = (url: string): WebSocket => this.connect(url);
     this.client = createClient({
@@ -160,6 +166,7 @@ export class User {
       fetch: async () => {
         this.fetches++;
         const result = this.route();
+        if (typeof result === 'object') return Response.json(result);
         return typeof result === 'string'
           ? Response.json({ ticket: result })
           : new Response('', { status: result });
