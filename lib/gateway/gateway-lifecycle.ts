@@ -26,6 +26,9 @@ import { Refreshes } from './refreshes.js';
 import { TicketCipher } from './ticket-cipher.js';
 import { Tickets } from './tickets.js';
 
+const TICKET_TTL_MS = 300_000;
+/** Without a store, no refresh reaches a partitioned gateway, so only expiry ends a revoked ticket there. */
+const STORELESS_TICKET_TTL_MS = 60_000;
 const CLOCK_CHECK_MS = 1_000;
 const HELD_FRAMES_CHECK_MS = 50;
 /** How long a shutdown waits for held frames after the workers have left, when the drain's timeout may no longer apply. */
@@ -41,6 +44,7 @@ export class GatewayLifecycle
   readonly missed: MissedRefreshes;
   private readonly logger = new GuardedLogger(new Logger('SwarmGateway'));
   private builtTickets: Tickets | undefined;
+  private defaultTtlMs: number | undefined;
   private clock = { checkedAt: -Infinity, isWrong: false };
   private server: GatewayServer | undefined;
   private isolation: Isolation | undefined;
@@ -58,7 +62,8 @@ export class GatewayLifecycle
     const ask = (node: string, query: GatewayQuery) => holder.gatewayQueries.ask(node, query);
     this.refreshes = new Refreshes({
       cutoffs,
-      ticketTtlMs: options.ticketTtlMs,
+      // Even on a node without a store, a refresh must outlast the longer tickets of other nodes.
+      ticketTtlMs: options.ticketTtlMs ?? TICKET_TTL_MS,
       nodes: () => this.nodes(),
       ask,
       load: () => holder.kernel.monitor.loadRefreshes(),
@@ -84,6 +89,12 @@ export class GatewayLifecycle
       createPayloadCodec({ refs: new WorkerRefs(holder) }),
       options.limits.frameBytes,
     ));
+  }
+
+  /** @throws NotStartedError before the node has started */
+  get ticketTtlMs(): number {
+    this.defaultTtlMs ??= this.holder.kernel.monitor.vitals().store ? TICKET_TTL_MS : STORELESS_TICKET_TTL_MS;
+    return this.options.ticketTtlMs ?? this.defaultTtlMs;
   }
 
   onApplicationBootstrap(): void {

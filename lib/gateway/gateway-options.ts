@@ -51,7 +51,7 @@ export interface SwarmGatewayOptions {
   /**
    * How long a ticket is valid, unless you call `SwarmGateway.refresh()`. At least 1,000.
    *
-   * @default 300000
+   * @default 300000, or 60000 on a node without a store, where only expiry revokes a ticket during a partition
    */
   readonly ticketTtlMs?: number | undefined;
   readonly limits?: SwarmGatewayLimits | undefined;
@@ -63,7 +63,8 @@ export interface ResolvedGatewayOptions {
   readonly secrets: readonly string[];
   readonly path: string;
   readonly origins: readonly string[];
-  readonly ticketTtlMs: number;
+  /** The default depends on the node's store. */
+  readonly ticketTtlMs: number | undefined;
   readonly limits: Limits;
 }
 
@@ -76,7 +77,7 @@ const LIMITS = ['frameBytes', 'framesPerSecond', 'requests', 'connectionsPerCall
 
 /** @throws SwarmConfigurationError listing every invalid option */
 export function resolveGatewayOptions(options: SwarmGatewayOptions | undefined): ResolvedGatewayOptions {
-  const { secret = [], path = '/swarm', origins = [], ticketTtlMs = 300_000, limits } = options ?? {};
+  const { secret = [], path = '/swarm', origins = [], ticketTtlMs, limits } = options ?? {};
   const {
     frameBytes = 65_536,
     framesPerSecond = 100,
@@ -117,7 +118,7 @@ function* problemsOf({
     for (const origin of origins as unknown[])
       if (typeof origin !== 'string' || !/^[a-z][a-z\d+.-]*:\/\/[^\s/?#*A-Z]+$/.test(origin))
         yield `origins must have lowercase entries such as 'https://app.example.com', without a path or a wildcard, not ${JSON.stringify(origin)}`;
-  yield* rangeProblem('ticketTtlMs', ticketTtlMs, 1_000);
+  if (ticketTtlMs !== undefined) yield* rangeProblem('ticketTtlMs', ticketTtlMs, 1_000);
   for (const [name, value] of Object.entries(limits))
     yield* rangeProblem(`limits.${name}`, value, name === 'frameBytes' ? 2_048 : 1);
 }

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Grant } from '../../../lib/gateway/index.js';
 import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
+import { memoryStore } from '../../../lib/testing/index.js';
 import { eventually } from '../../support/eventually.js';
 import { RawClient, SESSION } from './support/raw-client.js';
 import { type Room, tenants } from './support/room.js';
@@ -41,6 +42,21 @@ describe('a ticket', () => {
     expect(await raw.present(ticket, 100)).toEqual([100, 'expired']);
     expect([raw.of(feed).length, raw.of(ignored)]).toEqual([1, []]);
     expect(await site.room.call('recent')).toHaveLength(1);
+  });
+
+  it.each([
+    ['60 seconds without a store', {}, 60_000],
+    ['five minutes with a store', { store: memoryStore() }, 300_000],
+    ['for ticketTtlMs, if that is set', { ticketTtlMs: 120_000 }, 120_000],
+  ])('lasts %s', async (_, options, ttlMs) => {
+    const site = await Site.start(options);
+    const [young, old] = [ttlMs - 20_000, ttlMs].map((ageMs) => {
+      const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - ageMs);
+      const ticket = site.ticket();
+      now.mockRestore();
+      return ticket;
+    });
+    expect([await accepts(site, young!), await accepts(site, old!)]).toEqual([true, false]);
   });
 
   it('never outlasts ticketTtlMs', async () => {
