@@ -54,9 +54,9 @@ export class GatewayLifecycle
     private readonly holder: KernelHolder,
     private readonly swarm: SwarmRegistry,
     private readonly http: HttpAdapterHost,
-    node: SwarmNodeLifecycle,
+    lifecycle: SwarmNodeLifecycle,
   ) {
-    node.hasGateway = true;
+    lifecycle.hasGateway = true;
     this.access = new ClientAccess(holder);
     const { cutoffs } = holder.gatewayQueries;
     const ask = (node: string, query: GatewayQuery) => holder.gatewayQueries.ask(node, query);
