@@ -21,6 +21,7 @@ import { mongoStore } from 'nestjs-swarm/mongodb';
 import { mysqlStore } from 'nestjs-swarm/mysql';
 import { postgresStore } from 'nestjs-swarm/postgres';
 import { redisStore } from 'nestjs-swarm/redis';
+import { memoryStore } from 'nestjs-swarm/testing';
 import { Client } from 'pg';
 import postgres from 'postgres';
 import { createClient } from 'redis';
@@ -45,6 +46,7 @@ const PAGES = [
   'reference/without-a-store',
   ...['device', 'queue'].map((name) => `recipes/${name}`),
   'start/coming-from',
+  'start/payments',
   'guides/calls',
   'guides/groups',
   'guides/lifecycle',
@@ -112,6 +114,28 @@ describe('the README', () => {
     await cluster.stop(swarm.whereis('light:1')?.node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1);
     expect(log).toHaveBeenCalledWith('Moving at level 15');
   });
+});
+
+it('pays between two accounts once, although the request is repeated', async () => {
+  const { app, url } = await startApp({
+    imports: [SwarmModule.forRoot({ cluster: 'bank', store: memoryStore() })],
+    providers: [await documented('payments/accounts', 'Account')],
+    controllers: [await documented('payments/accounts', 'PaymentsController')],
+  });
+  const deposit = (id: string, cents: number) =>
+    app.get(SwarmRegistry).ref(`account:${id}`, 'Account').call('deposit', cents);
+  const pay = async (key: string) => {
+    const headers = { 'content-type': 'application/json', 'idempotency-key': key };
+    const response = await fetch(`${url}/accounts/ann/payments`, {
+      method: 'POST',
+      headers,
+      body: '{"to":"bob","cents":60}',
+    });
+    return response.ok ? response.text() : response.status;
+  };
+  await deposit('ann', 100);
+  expect([await pay('first'), await pay('first'), await pay('second')]).toEqual(['40', '40', 409]);
+  await expect.poll(() => deposit('bob', 0)).toBe(60);
 });
 
 describe('timers', () => {

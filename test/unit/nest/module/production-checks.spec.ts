@@ -96,7 +96,7 @@ it.each([
   { ignoreWarnings: 'min-nodes' },
   { workerDefaults: { idleMs: 1 } },
   { workerDefaults: { idempotency: { ttlMs: 0 } } },
-  { inheritAppConfig: { pipes: 'gateway' } },
+  { inheritAppConfig: { pipes: true } },
 ])('rejects %j', async (options) => {
   await expect(boot(options as never, { providers })).rejects.toMatchObject({
     faults: [expect.stringContaining(Object.keys(options)[0]!)],
