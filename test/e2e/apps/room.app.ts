@@ -84,7 +84,11 @@ class RoomController {
 @Module({
   imports: [
     SwarmModule.forRoot({ ...swarmOptions(), store: storeOfTest() }),
-    SwarmGatewayModule.forRoot({ secret: 'a secret that only this test application uses' }),
+    SwarmGatewayModule.forRoot({
+      // The tests silence a page's HTTP connections too, which would let a shorter ticket expire during its renewal.
+      ticketTtlMs: 300_000,
+      secret: 'a secret that only this test application uses',
+    }),
   ],
   controllers: [RoomController],
   providers: [Room],
