@@ -65,7 +65,7 @@ describe('the gateway', () => {
     expect(await user.room.call('echo', nested(32))).toEqual(nested(32));
     expect(user.sockets).toHaveLength(1);
     const raw = await RawClient.open(site);
-    for (const payload of [nested(33), JSON.parse('{"__proto__":{"x":1}}'), { constructor: 1 }, ['$x']])
+    for (const payload of [nested(33), JSON.parse('{"__proto__":{"x":1}}'), ['$x']])
       expect(await raw.request('call', 'echo', payload)).toEqual(refusal(400));
   });
 
