@@ -5,8 +5,15 @@ import { root } from './run.js';
 export const QUICK_START = 'docs/start/quick-start.md';
 export const SKILL = 'skills/nestjs-swarm/SKILL.md';
 
-/** The README, the skill, and the pages in `docs/`, relative to the repository root. */
-export const PAGES: readonly string[] = pagesIn(root);
+/** The README, the skill, and the pages of the manual, relative to the repository root. */
+export const PAGES: readonly string[] = pagesIn(root).filter((page) => !isInternal(page));
+
+/** The pages for contributors, which the package and the site leave out. */
+export const INTERNAL_PAGES: readonly string[] = pagesIn(root).filter(isInternal);
+
+function isInternal(page: string): boolean {
+  return page.startsWith('docs/internals/');
+}
 
 /** Returns the pages of a package, relative to its folder. */
 export function pagesIn(folder: string): string[] {

@@ -3,8 +3,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
 
 const ROOT = new URL('../../../', import.meta.url);
-/** The format reserves the heading "Optional" for pages that a reader can skip. */
-const HEADINGS = { Internals: 'Optional' };
 
 const read = (path) => readFileSync(new URL(path, ROOT), 'utf8');
 const { name, description } = JSON.parse(read('package.json'));
@@ -17,7 +15,7 @@ const sections = read('docs/README.md')
       section.matchAll(/^\| \[(.+?)\]\((.+?)\) \| (.+) \|$/gm),
       ([, title, path, contents]) => `- [${title}](${posix.join('docs', path)}): ${contents}\n`,
     );
-    return pages.length === 0 ? [] : `## ${HEADINGS[heading] ?? heading}\n\n${pages.join('')}`;
+    return pages.length === 0 ? [] : `## ${heading}\n\n${pages.join('')}`;
   });
 
 const text = [

@@ -7,7 +7,8 @@ import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const SITE = join(ROOT, 'build/site');
-const copy = (from, to) => cpSync(join(ROOT, from), join(SITE, to), { recursive: true });
+const filter = (path) => path !== join(ROOT, 'docs/internals');
+const copy = (from, to) => cpSync(join(ROOT, from), join(SITE, to), { recursive: true, filter });
 
 rmSync(join(SITE, 'pages'), { recursive: true, force: true });
 for (const name of ['package.json', 'package-lock.json', '.npmrc']) copy(`test/tools/site/${name}`, name);

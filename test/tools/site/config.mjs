@@ -12,7 +12,7 @@ const sidebar = index
   .split(/^## /m)
   .slice(1)
   .map((section, at) => ({
-    text: section.split('\n')[0].replace('Optional', 'Internals'),
+    text: section.split('\n')[0],
     collapsed: at > 1,
     items: Array.from(section.matchAll(/^- \[(.+?)\]\((.+?)\)/gm), ([, text, path]) => ({
       text,
@@ -51,8 +51,6 @@ export default {
     search: {
       provider: 'local',
       options: {
-        _render: (source, env, markdown) =>
-          env.relativePath.includes('internals/') ? '' : markdown.render(source, env),
         miniSearch: {
           searchOptions: {
             // VitePress sends this function's text to the browser, so it can't use other variables.

@@ -10,7 +10,7 @@ const frames = readFileSync(PAGE, 'utf8')
   .split('\n')
   .filter((line) => /^\| `\w+` \| \d+ \|/.test(line))
   .map((line) => {
-    const [name = '', number, , , responses = '', guarantees = ''] = line
+    const [name = '', number, responses = '', guarantees = ''] = line
       .slice(1, -1)
       .split('|')
       .map((cell) => cell.trim().replaceAll('`', ''));
