@@ -4,7 +4,7 @@ import * as library from '../../lib/index.js';
 import { resolveOptions } from '../../lib/nest/options/resolve-options.js';
 import { documentedDeployment } from '../soak/deploy/support/manifest.js';
 import { linksOf } from './support/links.js';
-import { PAGES, QUICK_START, SKILL, tableRows, textOf } from './support/pages.js';
+import { INTERNAL_PAGES, PAGES, QUICK_START, SKILL, tableRows, textOf } from './support/pages.js';
 import { root, run } from './support/run.js';
 import { SNIPPET_PAGES, uncheckedSnippetsOf } from './support/snippets.js';
 
@@ -53,10 +53,10 @@ it('lists exactly the module options, with their defaults, in docs/reference/opt
   }
 });
 
-it('lists exactly the worker options in docs/reference/worker-options.md', () => {
+it('lists exactly the worker options in docs/reference/options.md', () => {
   const source = readFileSync(`${root}lib/nest/decorators/swarm-worker-options.ts`, 'utf8');
   const written = Array.from(source.matchAll(/^ {2}readonly (\w+)\?:/gm), ([, name]) => name);
-  const told = tableRows('docs/reference/worker-options.md', 'option').flatMap(([names = '']) =>
+  const told = tableRows('docs/reference/options.md', 'worker option').flatMap(([names = '']) =>
     names.split(', '),
   );
   expect(written.length).toBeGreaterThan(5);
@@ -101,6 +101,7 @@ it('links only to files and headings that exist', () => {
   const samples = readdirSync(`${root}sample`).map((name) => `sample/${name}/README.md`);
   const pages = [
     ...PAGES,
+    ...INTERNAL_PAGES,
     'llms.txt',
     'CHANGELOG.md',
     'CONTRIBUTING.md',
@@ -123,7 +124,7 @@ it("names only pages that exist in the library's messages and comments", () => {
     .filter((file) => file.endsWith('.ts'))
     .flatMap((file) => textOf(`lib/${file}`).match(/\bdocs\/[\w/-]+\.md/g) ?? []);
   expect(pages.length).toBeGreaterThan(10);
-  expect(pages.filter((page) => !PAGES.includes(page))).toEqual([]);
+  expect(pages.filter((page) => !PAGES.includes(page) && !INTERNAL_PAGES.includes(page))).toEqual([]);
 });
 
 describe('the README', () => {

@@ -28,7 +28,7 @@ export const REMEDIES: Readonly<Record<SwarmEvent['type'], string>> = {
   'quorum-lost': 'Start more nodes, or restore the network connection to the running ones',
   'quorum-regained': '',
   'quorum-exceeded':
-    "Unless you're deploying, run fewer nodes or [increase the quorum size](quorums.md#configuring-a-quorum)",
+    "Unless you're deploying, run fewer nodes or [increase the quorum size](without-a-store.md#quorums)",
   'worker-started': '',
   'worker-moved': '',
   'handoff-failed':
