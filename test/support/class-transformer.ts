@@ -8,7 +8,10 @@ export const { Exclude, Expose, Transform, Type, instanceToPlain } = createRequi
 ) as {
   Exclude(options?: object): Decorator;
   Expose(options?: object): Decorator;
-  Transform(mask: (field: { value: never; obj: Record<string, unknown> }) => unknown): PropertyDecorator;
+  Transform(
+    mask: (field: { value: never; obj: Record<string, unknown> }) => unknown,
+    options?: object,
+  ): PropertyDecorator;
   Type(type: () => unknown, options?: object): PropertyDecorator;
   instanceToPlain(value: unknown): unknown;
 };

@@ -13,8 +13,8 @@ export interface ClassSerializer {
   effectOf(value: object): Effect;
   /** Converts one decorated instance. The objects in the result have yet to be converted. */
   toPlain(value: object): object;
-  /** True if a decorated instance has a value in a field that its decorators omit. */
-  omitsFieldOf(value: object): boolean;
+  /** True if a decorated instance has a value that its decorators omit, or transform only for output. */
+  hidesFieldOf(value: object): boolean;
   /** True if a `toJSON()` reads its object only through `instanceToPlain(this)`. */
   isUsedBy(toJSON: () => unknown): boolean;
 }

@@ -20,8 +20,9 @@ export function hasToJson(value: object): value is WithJson {
 }
 
 export class InstanceForms {
-  /** The objects of the current value that lead to no decorator, so that each is searched once. */
-  private readonly searched = new Set<object>();
+  /** The objects of the current value that `find` has searched, so that the work is linear. */
+  private readonly withoutDecorators = new Set<object>();
+  private readonly withoutJson = new Set<object>();
 
   constructor(
     private readonly refs: RefFactory,
@@ -45,10 +46,11 @@ export class InstanceForms {
 
   /** Call it after each value for a user. */
   forgetValue(): void {
-    if (this.searched.size > 0) this.searched.clear();
+    if (this.withoutDecorators.size > 0) this.withoutDecorators.clear();
+    if (this.withoutJson.size > 0) this.withoutJson.clear();
   }
 
-  /** A payload's `@Transform()` is for parsing it, so only a reply is refused for one. */
+  /** A payload's `@Transform()` is usually for parsing it, whereas a reply is refused for any. */
   private internalFormOf(value: object, isReply: boolean): unknown {
     const { serializer } = this;
     if (hasToJson(value)) {
@@ -59,7 +61,7 @@ export class InstanceForms {
       const isWhole = keys.length > 0 && keys.every((key) => Reflect.get(Object(json), key) !== undefined);
       if (isReply || !isWhole) throw copyRefusal(value, 'toJSON()', isReply);
     }
-    if (serializer?.effectOf(value) === Effect.Hides && (isReply || serializer.omitsFieldOf(value)))
+    if (serializer?.effectOf(value) === Effect.Hides && (isReply || serializer.hidesFieldOf(value)))
       throw copyRefusal(value, 'class-transformer decorators', isReply);
     return withVisibleData(value);
   }
@@ -92,27 +94,55 @@ export class InstanceForms {
     return rest;
   }
 
-  /** Throws if the method can reach an instance with hidden fields, unless it leaves the conversion to class-transformer. */
-  private assertBypassesNothing(value: WithJson, pending: object[]): void {
-    const { serializer, searched } = this;
-    if (!serializer) return;
+  /** Throws if the method can reach an instance with hidden fields, unless it leaves all rules to class-transformer. */
+  private assertBypassesNothing(value: WithJson, held: object[]): void {
+    const { serializer } = this;
+    const decorated =
+      serializer &&
+      this.find(held, this.withoutDecorators, (one) => serializer.effectOf(one) === Effect.Hides);
+    if (!decorated) return;
+    if (!this.onlySerializes(value))
+      throw new Error(
+        `the toJSON() of ${classNameOf(value)} would bypass the class-transformer decorators of ${classNameOf(decorated)}: remove that method, or remove the decorators and hide the fields in toJSON() or with your ORM`,
+      );
+    const hasOwnJson = (one: object): boolean =>
+      hasToJson(one) && !this.onlySerializes(one) && !isScalar(one.toJSON());
+    const ignored = this.find([value], this.withoutJson, hasOwnJson);
+    if (ignored)
+      throw new Error(
+        `instanceToPlain() in the toJSON() of ${classNameOf(value)} would bypass the toJSON() of ${classNameOf(ignored)}: remove the former method`,
+      );
+  }
+
+  /** A method that overrides an ORM's doesn't count, because class-transformer would copy that ORM's internals. */
+  private onlySerializes(value: object): boolean {
+    for (let at: object | null = value; at && hasToJson(at); at = Object.getPrototypeOf(at) as object | null)
+      if (!this.serializer!.isUsedBy(at.toJSON)) return false;
+    return true;
+  }
+
+  /** @param searched the objects that lead to no match. It gains those that this search has finished. */
+  private find(
+    pending: object[],
+    searched: Set<object>,
+    matches: (one: object) => boolean,
+  ): object | undefined {
     const added: object[] = [];
     for (let one = pending.pop(); one; one = pending.pop()) {
       if (searched.has(one)) continue;
-      if (serializer.effectOf(one) === Effect.Hides) {
+      const kind = kindOf(one, this.refs);
+      if (LEAVES.has(kind) || kind === 'ref') continue;
+      if (matches(one)) {
         for (const unfinished of added) searched.delete(unfinished);
-        if (serializer.isUsedBy(value.toJSON)) return;
-        throw new Error(
-          `the toJSON() of ${classNameOf(value)} would bypass the class-transformer decorators of ${classNameOf(one)}: remove one of the two, or make the method return instanceToPlain(this)`,
-        );
+        return one;
       }
       searched.add(one);
       added.push(one);
-      const kind = kindOf(one, this.refs);
-      if (LEAVES.has(kind) || kind === 'ref' || kind === 'refused') continue;
+      if (kind === 'refused') continue;
       for (const item of kind === 'map' || kind === 'set' ? (one as Set<unknown>) : Object.values(one))
         if (isObject(item)) pending.push(item);
     }
+    return undefined;
   }
 }
 

@@ -12,6 +12,11 @@ import { loadPackages, Probe, type TransformerPackage } from './class-transforme
 type TransformArguments = Parameters<TransformOperationExecutor['transform']>;
 type EffectOfClass = (cls: Function | undefined) => Effect;
 
+interface Converter {
+  readonly storage: MetadataStorage;
+  readonly executor: TransformOperationExecutor;
+}
+
 /** `TransformationType.CLASS_TO_PLAIN` */
 const TO_PLAIN = 1;
 /** The types to which `@Type()` converts a value. */
@@ -30,21 +35,46 @@ export async function loadClassSerializer(): Promise<ClassSerializer | undefined
   const effects = packages.map(({ storage }) => memoized((cls) => effectIn(storage, cls), Effect.None));
   const effectOf = memoized((cls) => Math.max(...effects.map((of) => of(cls))) as Effect, Effect.None);
   const executors = packages.map((one) => shallowExecutor(one, effectOf));
-  const executorOf = (value: object): TransformOperationExecutor => {
-    const [Executor, other] = executors.filter((_, at) => effects[at]!(classOf(value)));
-    if (other)
-      throw new Error(`${classNameOf(value)} has decorators of both class-transformer and its fork: use one`);
-    return new Executor!(TO_PLAIN, { exposeUnsetFields: true });
+  const converterOf = (cls: Function): Converter => {
+    const [at, other] = [...effects.keys()].filter((index) => effects[index]!(cls));
+    if (other !== undefined)
+      throw new Error(`${cls.name} has decorators of both class-transformer and its fork: use one`);
+    return {
+      storage: packages[at!]!.storage,
+      executor: new executors[at!]!(TO_PLAIN, { exposeUnsetFields: true }),
+    };
+  };
+  const hidesField = (cls: Function, value: object): boolean => {
+    const { storage, executor } = converterOf(cls);
+    const shown = executor['getKeys'](cls, value, false) as string[];
+    return Object.entries(value).some(([key, item]) => {
+      if (item === undefined) return false;
+      const masks = storage.findTransformMetadatas(cls, key, TO_PLAIN);
+      if (!shown.includes(key) || masks.some(({ options }) => options?.toPlainOnly)) return true;
+      // The encoder checks the instances. Only `@Type()` gives a plain object rules.
+      const type = storage
+        .findTypeMetadata(cls, key)
+        ?.typeFunction?.({ newObject: {}, object: value, property: key });
+      if (effectOf(type) !== Effect.Hides) return false;
+      const items: unknown[] =
+        Array.isArray(item) || item instanceof Set || item instanceof Map ? [...item.values()] : [item];
+      return items.some(
+        (one) => isObject(one) && !effectOf(classOf(one)) && !hasToJson(one) && hidesField(type!, one),
+      );
+    });
   };
   return {
     effectOf: (value) => effectOf(classOf(value)),
     isUsedBy: memoized(onlyCallsSerializer, false),
     toPlain: (value) =>
-      executorOf(value).transform(undefined!, value, undefined!, undefined!, false) as object,
-    omitsFieldOf(value) {
-      const shown = executorOf(value)['getKeys'](classOf(value), value, false) as string[];
-      return Object.entries(value).some(([key, item]) => item !== undefined && !shown.includes(key));
-    },
+      converterOf(classOf(value)!).executor.transform(
+        undefined!,
+        value,
+        undefined!,
+        undefined!,
+        false,
+      ) as object,
+    hidesFieldOf: (value) => hidesField(classOf(value)!, value),
   };
 }
 

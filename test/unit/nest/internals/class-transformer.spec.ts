@@ -160,7 +160,7 @@ describe('for a user, a toJSON()', () => {
     ['holds', Object.assign(new Price(), { cards: new Map([[1, [new Card()]]]) }), 'Price', 'Card'],
   ])('is refused if its object %s decorated fields', (_, value, outer, inner) => {
     expect(() => copy({ items: [value] })).toThrow(
-      `answer.items[0]: the toJSON() of ${outer} would bypass the class-transformer decorators of ${inner}: remove one`,
+      `answer.items[0]: the toJSON() of ${outer} would bypass the class-transformer decorators of ${inner}: remove that method`,
     );
   });
 
@@ -184,6 +184,40 @@ describe('for a user, a toJSON()', () => {
       }
     }
     expect(() => copy(new Leaking())).toThrow('would bypass');
+  });
+
+  it("is refused if it replaces an ORM's method with instanceToPlain(this)", () => {
+    class Model {
+      dataValues = { hash: 'secret' };
+      toJSON(): unknown {
+        return this.dataValues;
+      }
+    }
+    class Member extends Model {
+      @Exclude() get hash() {
+        return this.dataValues.hash;
+      }
+      override toJSON() {
+        return instanceToPlain(this);
+      }
+    }
+    expect(() => copy(new Member())).toThrow('hide the fields in toJSON() or with your ORM');
+  });
+
+  it('is refused if instanceToPlain(this) would ignore the method of an object that it holds', () => {
+    class Booking {
+      margin = 'secret';
+      toJSON() {
+        return {};
+      }
+    }
+    class Order extends User {
+      bookings = [new Booking()];
+      toJSON() {
+        return instanceToPlain(this);
+      }
+    }
+    expect(() => copy(new Order())).toThrow('would bypass the toJSON() of Booking');
   });
 
   it('is checked again in each message', () => {
@@ -251,7 +285,13 @@ describe.each([copy, send])('for anyone else, through %o,', (transfer) => {
         return { id: this.#id };
       }
     }
-    for (const value of [new User(), new Session('secret'), new Private()])
+    class Article {
+      @Type(() => User) authors = [{ ...new User() }];
+    }
+    class Masked {
+      @Transform(() => '*', { toPlainOnly: true }) number = '4242';
+    }
+    for (const value of [new User(), new Session('secret'), new Private(), new Article(), new Masked()])
       expect(() => transfer([value], 'flatten')).toThrow(/^answer\[0\]: a copy of .*pass plain data/);
   });
 
