@@ -131,6 +131,8 @@ export interface JobsView {
     readonly name: string;
     readonly node: string | null;
     readonly since: number | null;
+    /** The error after which the singleton is waiting for a retry, if it is. */
+    readonly error?: string | undefined;
     /** Why the singleton's status is unknown, if it is. */
     readonly fault?: string | undefined;
   }>;

@@ -49,6 +49,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...surplusNodes(source),
     ...hungJobs(source),
     ...failedJobs(source),
+    ...failedSingletons(source),
     ...failingTasks(source),
     ...backlogs(source),
     ...crashedNodes(source),
@@ -206,6 +207,18 @@ function failedJobs({ jobs }: FindingsSource): Finding[] {
       title: `The last run of ${name} failed`,
       text: ['On ', node(last.node), `: ${sentenceOf(last.error)}`],
       remedy: ['Fix the error. The job runs again at its next due time.'],
+    };
+  });
+}
+
+function failedSingletons({ singletons }: FindingsSource): Finding[] {
+  return singletons.flatMap(({ name, node: id, error }): Finding | [] => {
+    if (error === undefined) return [];
+    return {
+      level: 'act',
+      title: `The singleton ${name} failed and isn't running`,
+      text: id === null ? [sentenceOf(error)] : ['On ', node(id), `: ${sentenceOf(error)}`],
+      remedy: ['Fix the error. The method is retried at least once a minute.'],
     };
   });
 }

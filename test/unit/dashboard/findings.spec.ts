@@ -12,7 +12,7 @@ const NAMES = ['a', 'b', 'c'];
 
 function found(more: Partial<FindingsSource>) {
   const source = { picture: pictureOf(NAMES), incidents: new EventFeed(), reports: new Map(), jobs: [] };
-  return findingsOf({ ...source, tasks: { tasks: [], isComplete: true }, ...more });
+  return findingsOf({ ...source, singletons: [], tasks: { tasks: [], isComplete: true }, ...more });
 }
 
 function feedOf(...events: Array<readonly [agoMs: number, event: SwarmEventContent]>): EventFeed {

@@ -4,6 +4,7 @@ import { clock, counted } from '../../text/quantities.js';
 import { visibleText } from '../../text/unseen.js';
 import { action, type Question } from '../actions.js';
 import { type Content, h } from '../dom.js';
+import { sign } from '../levels.js';
 import { due, none, reminderRow, section, title } from '../parts.js';
 import type { Situation } from '../situation.interface.js';
 import { table } from '../table.js';
@@ -86,11 +87,14 @@ function singletonsTable(singletons: JobsView['singletons']): Content {
   if (singletons.length === 0)
     return none('No singletons yet. Add @SwarmSingleton() to a method to keep it running on one node.');
   const columns = [{ title: 'Singleton' }, { title: 'Node' }, { title: 'Since' }];
-  const rows = singletons.map(({ name, node, since, fault }) => ({
+  const rows = singletons.map(({ name, node, since, error, fault }) => ({
     key: name,
     cells: [
       h('b', { class: 'mono split' }, own(name)),
-      fault !== undefined ? unknownStatus(fault) : node === null ? 'not running' : nodeLink(node),
+      [
+        fault !== undefined ? unknownStatus(fault) : node === null ? 'not running' : nodeLink(node),
+        error !== undefined && h('div', {}, sign('act'), 'Failed: ', own(error)),
+      ],
       since === null ? '–' : clock(since),
     ],
   }));

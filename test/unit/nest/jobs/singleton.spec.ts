@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { LiveSwarmView } from '../../../../lib/dashboard/swarm-view.js';
 import { staticQuorumRing } from '../../../../lib/kernel/distribution/index.js';
 import { JobSwarm } from './support/job-swarm.js';
 
@@ -169,4 +170,29 @@ it('reports no lost state when the last node stops its singleton', async () => {
   expect(logger.lines.filter((line) => line.includes('Drained'))).toEqual([
     expect.stringMatching(/1 stopped here$/),
   ]);
+});
+
+it('has a finding while it waits for a retry, and none once it runs', async () => {
+  let isBroken = true;
+  const job = new JobSwarm({
+    consume: async () => {
+      if (isBroken) throw new Error('the broker is down');
+    },
+  });
+  const { kernel, client } = (await job.form(1))[0]!;
+  const view = new LiveSwarmView({ kernel }, { jobs: () => client });
+  const findings = async () =>
+    (await job.swarm.settle(view.overview())).findings.filter(({ title }) => title.includes('singleton'));
+  await job.advance(5 * SECOND);
+  expect(await job.swarm.settle(client.showSingletons())).toMatchObject([{ error: 'the broker is down' }]);
+  expect(await findings()).toMatchObject([
+    {
+      level: 'act',
+      title: "The singleton Feed.consume failed and isn't running",
+      text: ['On ', { node: kernel.self.id }, ': The broker is down.'],
+    },
+  ]);
+  isBroken = false;
+  await job.advance(10 * SECOND);
+  expect(await findings()).toEqual([]);
 });
