@@ -273,11 +273,12 @@ function uncertainNodes({ picture }: FindingsSource): Finding[] {
   });
 }
 
-/** Warns that workers without a quorum strategy run on both sides of a network partition. */
+/** Warns that workers run on both sides of a network partition, unless a quorum or the store prevents that. */
 function splitBrain({ picture }: FindingsSource): Finding[] {
   if (!picture.vitals.lost.some(({ wasSilent }) => wasSilent)) return [];
   const types = picture.types.filter(
-    ({ type, workers }) => workers > 0 && picture.type(type)?.quorum === undefined,
+    ({ type, workers, keptIn }) =>
+      workers > 0 && keptIn !== 'store' && picture.type(type)?.quorum === undefined,
   );
   if (types.length === 0) return [];
   const shown = types.length > 3 ? `${types.length} worker types` : types.map(({ type }) => type).join(', ');

@@ -142,6 +142,14 @@ it('sorts findings by severity', () => {
   ]);
 });
 
+it("doesn't say that a stored class runs on both sides of a partition", () => {
+  const lost = [{ id: idOf('x'), name: 'x', reason: 'it was silent for 3000 ms', wasSilent: true, at: NOW }];
+  const types = [{ ...pictureOf(NAMES).type('Lamp')!, keptIn: 'store' } as const];
+  expect(found({ picture: pictureOf(NAMES, { lost, types }) })).toMatchObject([
+    { title: '1 node is unreachable: x' },
+  ]);
+});
+
 it('calls for action only if a loss of state is certain', () => {
   const loss = { type: 'state-lost', name: 'n', workerType: 'Lamp' } as const;
   // The last event is from a node that doesn't send the field.
