@@ -15,7 +15,7 @@ export interface HandlerView extends CallsView {
   readonly pattern: string;
 }
 
-/** The failed calls to one worker that have the same pattern, code, and message. */
+/** The failed calls to one handler that have the same code and message, apart from IDs. `name` and `message` are the latest call's. */
 export interface CallErrorView {
   /** When the latest of these calls failed, in milliseconds since the Unix epoch. */
   readonly at: number;
@@ -25,6 +25,8 @@ export interface CallErrorView {
   readonly pattern: string;
   readonly code: string;
   readonly message: string;
+  /** True if `count` includes calls to other workers. */
+  readonly hasOthers?: boolean;
 }
 
 /** The handler runs of one worker. */

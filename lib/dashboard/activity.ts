@@ -2,11 +2,13 @@
 import { groupBy } from '../common/collections/group-by.js';
 import {
   type ActivityReport,
+  type ErrorReport,
   type HandlerReport,
   mergedLatency,
   quantileMs,
   type WorkerActivity,
 } from '../nest/monitoring/index.js';
+import { errorKindOf } from '../nest/monitoring/call-errors.js';
 import type { ActivityView, CallErrorView, CallsView, WorkerLoadView } from './activity-view.interface.js';
 import { sumOf } from './swarm-picture.js';
 
@@ -28,18 +30,17 @@ export class Activity {
     ).map((group) => Object.assign({ type: group[0].type }, callsOf(group)));
   }
 
-  /** Returns the latest errors that match, newest first. */
-  errors(matches: (error: CallErrorView) => boolean): CallErrorView[] {
-    return this.groups(
-      ({ errors }) => errors.filter(matches),
-      ({ name, pattern, code, message }) => [name, pattern, code, message],
-    )
-      .map((group) => {
-        const { at, name, type, pattern, code, message } = group.reduce((a, b) => (b.at > a.at ? b : a));
-        return { at, name, type, pattern, code, message, count: sumOf(group.map(({ count }) => count)) };
-      })
-      .sort((a, b) => b.at - a.at)
-      .slice(0, ERRORS_SHOWN);
+  /** Returns the latest errors that match, newest first. Those of the same kind are added up across workers. */
+  errors(matches: (error: ErrorReport) => boolean): CallErrorView[] {
+    return this.latestErrors(matches, ({ count, othersCount = 0 }) => count + othersCount);
+  }
+
+  /** Like `errors`, but counts only one worker's calls. */
+  errorsOf(name: string): CallErrorView[] {
+    return this.latestErrors(
+      (error) => error.name === name,
+      ({ count }) => count,
+    );
   }
 
   /** Returns the activity of one worker type, or of all types. */
@@ -70,6 +71,24 @@ export class Activity {
         ({ waiting }) => waiting,
       ),
     };
+  }
+
+  private latestErrors(
+    matches: (error: ErrorReport) => boolean,
+    countOf: (error: ErrorReport) => number,
+  ): CallErrorView[] {
+    return this.groups(
+      ({ errors }) => errors.filter(matches),
+      (error) => [errorKindOf(error)],
+    )
+      .map((group) => {
+        const { at, name, type, pattern, code, message } = group.reduce((a, b) => (b.at > a.at ? b : a));
+        const hasOthers = group.some((one) => one.name !== name || countOf(one) > one.count);
+        const view = { at, name, type, pattern, code, message, count: sumOf(group.map(countOf)) };
+        return Object.assign(view, hasOthers && { hasOthers });
+      })
+      .sort((a, b) => b.at - a.at)
+      .slice(0, ERRORS_SHOWN);
   }
 
   /** Groups the entries that have the same key in a list of every report. */

@@ -27,7 +27,7 @@ export interface HandlerReport {
   readonly latency: Latency;
 }
 
-/** The failed calls to one worker that have the same pattern, code, and message. */
+/** The failed calls to one worker that have the same pattern, code, and message, apart from IDs. */
 export interface ErrorReport {
   /** When the latest of these calls failed, in milliseconds since the Unix epoch. */
   readonly at: number;
@@ -37,7 +37,10 @@ export interface ErrorReport {
   readonly pattern: string;
   /** A swarm error's code, `HTTP_` and a status, or the code or name of the error that the handler threw. */
   readonly code: string;
+  /** The message of the latest call. */
   readonly message: string;
+  /** How often other workers, whose own entries were evicted, had this error. Absent if none did. */
+  readonly othersCount?: number;
 }
 
 /** The handler runs of one worker on the reporting node. */

@@ -124,10 +124,15 @@ export function errorsTable(
     { title: 'Count', isNumber: true },
     { title: 'Last seen', isNumber: true },
   ];
-  const rows = errors.map(({ at, count: times, name, pattern, code, message }) => ({
+  const rows = errors.map(({ at, count: times, name, pattern, code, message, hasOthers }) => ({
     key: `${name} ${pattern} ${code} ${message}`,
     cells: [
-      h('div', {}, hasName && [nameLink(name, 40), ' '], h('code', {}, own(pattern))),
+      h(
+        'div',
+        {},
+        hasName && [nameLink(name, 40), hasOthers ? ' and others ' : ' '],
+        h('code', {}, own(pattern)),
+      ),
       h(
         'div',
         {},

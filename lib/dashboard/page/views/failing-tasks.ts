@@ -1,4 +1,5 @@
 // The Tasks view: the cluster's failing tasks, grouped by error.
+import { withoutIds } from '../../../common/errors/without-ids.js';
 import type { FailingTasksView } from '../../swarm-view.interface.js';
 import { count, counted } from '../../text/quantities.js';
 import { causeOf, nounOf, statusOf, stepOf } from '../../text/task-progress.js';
@@ -17,8 +18,6 @@ type Task = FailingTasksView['tasks'][number];
 
 const SHOWN_TASKS = 5;
 const COLUMNS = ['Worker', 'Key', 'Status', 'Failed attempts', 'Next run'].map((name) => ({ title: name }));
-/** Matches a word with a digit, which is probably an ID, unless it could be an HTTP status. */
-const ID = /\b(?![45]\d\d(?![\w-]))[\w-]*\d[\w-]*/g;
 
 export const failingTasksView: View<FailingTasksView> = {
   request: () => ({ of: 'tasks', query: { cached: 'true' } }),
@@ -49,11 +48,7 @@ export const failingTasksView: View<FailingTasksView> = {
 function groupsOf(tasks: readonly Task[]): Array<[string, Task[]]> {
   const groups = new Map<string, Task[]>();
   for (const one of tasks.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))) {
-    // A name that is a plain word could also be part of the error's own text.
-    const cause = causeOf(one)
-      .replaceAll(/^[a-z]+$/i.test(one.name) ? `"${one.name}"` : one.name, '')
-      .replaceAll(`"${one.key}"`, '')
-      .replaceAll(ID, '');
+    const cause = withoutIds(causeOf(one).replaceAll(`"${one.key}"`, ''), one.name);
     const id = [levelOf(one), headingOf(one), cause].join('\n');
     if (!groups.get(id)?.push(one)) groups.set(id, [one]);
   }

@@ -94,7 +94,8 @@ describe('call outcomes', () => {
       { name: 'rare', count: 1 },
     ]);
     for (let count = 0; count < 100; count++) call(BROKEN, `name-${count}`);
-    expect(report().errors).toHaveLength(20);
+    expect(report().errors).toHaveLength(40);
+    expect(report().errors.at(-1)).toMatchObject({ name: 'rare', count: 1 });
   });
 
   it('leaves out the workers behind jobs', () => {
