@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import type { LiveMessage } from '../http/live-message.interface.js';
 import { messagesOf } from '../text/event-stream.js';
-import { CommandError, EXIT } from './exit-code.js';
+import { CommandError, EXIT, FailedRequestError } from './exit-code.js';
 
 /**
  * The timeout for a request to the dashboard. It's longer than the application's own timeouts, so that the
@@ -98,7 +98,7 @@ export class DashboardClient {
     if (status === 400) return new CommandError(EXIT.wrongUsage, `Invalid request${message}`);
     if (status === 404)
       return new CommandError(EXIT.noConnection, `No dashboard found at ${this.page} (404)`);
-    return new CommandError(EXIT.noConnection, `The request failed with status ${status}${message}`);
+    return new FailedRequestError(`The request failed with status ${status}${message}`);
   }
 }
 

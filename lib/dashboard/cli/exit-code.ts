@@ -23,3 +23,10 @@ export class CommandError extends Error {
     super(message);
   }
 }
+
+/** The server has replied that this request failed, so another request may still succeed. */
+export class FailedRequestError extends CommandError {
+  constructor(message: string) {
+    super(EXIT.noConnection, message);
+  }
+}

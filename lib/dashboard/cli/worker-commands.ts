@@ -2,16 +2,18 @@
 import type { ActionResult } from '../http/action-log.js';
 import type { ListView, OverviewView } from '../swarm-view.interface.js';
 import { count, counted } from '../text/quantities.js';
-import { visibleText } from '../text/unseen.js';
+import { joined, visiblePartsWithin, visibleText } from '../text/unseen.js';
 import { ACTIONS_DISABLED } from '../text/words.js';
 import { ENDING_TEXT } from '../text/worker-trouble.js';
 import type { CommandLine } from './command-line.js';
 import type { DashboardClient } from './dashboard-client.js';
-import { CommandError, EXIT, type ExitCode } from './exit-code.js';
+import { CommandError, EXIT, type ExitCode, FailedRequestError } from './exit-code.js';
 import { json } from './terminal-text.js';
 import type { Terminal } from './terminal.interface.js';
 
 const NAMES_SHOWN = 20;
+const FAILURE_REMEDY =
+  "Fix the cause, and run the command again. A worker with an outbox or an inbox must start first. If it can't, call SwarmRegistry.unregister(name, { force: true }), which gives up its waiting messages.";
 
 type Selection = NonNullable<CommandLine['selection']>;
 
@@ -30,7 +32,7 @@ export async function list(
   return EXIT.ok;
 }
 
-/** Prints each worker's outcome as it's known, and stops at the first error. Running the command again continues. */
+/** Prints each worker's outcome as it's known. One worker's failure doesn't stop it, but a lost connection or a guard does. */
 export async function unregister(
   client: DashboardClient,
   line: CommandLine,
@@ -42,22 +44,35 @@ export async function unregister(
   if (names.length === 0) throw new CommandError(EXIT.unknown, noMatch(line));
   if (!line.isSure) await confirm(client, names, terminal);
   let isAnyEnding = false;
+  let failures = 0;
   for (const [index, name] of names.entries()) {
-    const { done, isEnding } = await client
-      .post<ActionResult>('unregister', { name })
-      .catch((error: unknown) => {
-        if (!(error instanceof CommandError)) throw error;
-        const left = `Stopped at "${name}", with ${counted(names.length - index, 'worker')} left.`;
-        throw new CommandError(error.code, `${error.message}\n${left}`);
-      });
+    const result = await client.post<ActionResult>('unregister', { name }).catch((error: unknown) => {
+      if (error instanceof FailedRequestError) return error;
+      if (!(error instanceof CommandError)) throw error;
+      const left = `Stopped at "${name}", with ${counted(names.length - index, 'worker')} left.`;
+      throw new CommandError(error.code, `${error.message}\n${left}`);
+    });
+    const print = (outcome: string): void =>
+      terminal.print(line.isJson ? json({ name, outcome }) : `${visibleText(name)}\t${outcome}\n`);
+    if (result instanceof FailedRequestError) {
+      failures++;
+      print('failed');
+      terminal.complain(`${joined(visiblePartsWithin(result.message))}\n`);
+      continue;
+    }
+    const { done, isEnding } = result;
     if (!done && !line.selection) throw new CommandError(EXIT.unknown, noMatch(line));
-    const outcome = isEnding ? 'ending' : done ? 'unregistered' : 'not registered';
-    terminal.print(line.isJson ? json({ name, outcome }) : `${visibleText(name)}\t${outcome}\n`);
+    print(isEnding ? 'ending' : done ? 'unregistered' : 'not registered');
     isAnyEnding ||= isEnding === true;
   }
-  if (!isAnyEnding) return EXIT.ok;
-  terminal.complain(`A worker is still ending. ${ENDING_TEXT} To see the cause, run nestjs-swarm tasks\n`);
-  return EXIT.unhealthy;
+  if (isAnyEnding)
+    terminal.complain(`A worker is still ending. ${ENDING_TEXT} To see the cause, run nestjs-swarm tasks\n`);
+  if (failures > 0)
+    throw new CommandError(
+      EXIT.noConnection,
+      `Failed to unregister ${counted(failures, 'worker')}. ${FAILURE_REMEDY}`,
+    );
+  return isAnyEnding ? EXIT.unhealthy : EXIT.ok;
 }
 
 /** @throws CommandError unless the operator agrees. A script can't, so it needs `--yes` */

@@ -32,6 +32,19 @@ describe.each(SETUPS)('on %s', (_setup, open) => {
     expect(await cli(url, ['list', '--type', 'Wallet'])).toBe('0 ann & co/wallet\tawake\n');
   });
 
+  it("continues after a worker with an inbox that can't start, and reports it", async () => {
+    const { swarm, faults, url } = await startOrders(open, { registerTimeoutMs: 3_000 });
+    for (const name of ['ann/1', 'ann/2', 'ann/3']) await swarm.ref(name, 'Account').call('add');
+    await expect.poll(() => [...swarm.registered()]).toEqual([]);
+    faults.brokenAccount = 'ann/2';
+    const selection = ['--type', 'Account', '--prefix', 'ann/'];
+    expect(await cli(url, ['unregister', ...selection, '--yes'])).toMatch(
+      /^4 ann\/1\tunregistered\nann\/2\tfailed\n.*"ann\/2".*\nann\/3\tunregistered\nFailed to unregister 1 worker\..*unregister\(name, \{ force: true \}\)/,
+    );
+    expect(await cli(url, ['list', ...selection])).toMatch(/^0 ann\/2\t\w+\n$/);
+    expect(await swarm.unregister('ann/2', { force: true })).toBe(true);
+  });
+
   it('unregisters one worker by its name', async () => {
     const { url } = await startFilled();
     const erase = () => cli(url, ['unregister', 'bob/1', '--yes', '--json']);

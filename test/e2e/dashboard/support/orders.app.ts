@@ -14,6 +14,7 @@ import {
   SwarmState,
   SwarmTask,
   SwarmWorker,
+  type WorkerContext,
 } from '../../../../lib/index.js';
 import { bootServer } from '../../../support/boot-app.js';
 import { PATIENT } from '../../support/patience.js';
@@ -24,14 +25,18 @@ const HOUR_MS = 3_600_000;
 
 export interface OrdersOptions {
   readonly actions?: boolean;
+  readonly registerTimeoutMs?: number;
 }
 
 /** Starts the first node of a cluster, which ends with the test. */
-export async function startOrders(open: () => Promise<Setup>, { actions = true }: OrdersOptions = {}) {
+export async function startOrders(
+  open: () => Promise<Setup>,
+  { actions = true, ...timeouts }: OrdersOptions = {},
+) {
   const setup = await open();
   onTestFinished(() => setup.close());
   /** While `startError` is set, no worker can start. */
-  const faults: { startError?: Error | undefined } = {};
+  const faults: { startError?: Error | undefined; brokenAccount?: string } = {};
 
   @SwarmWorker({ idleMs: 50 })
   class Order {
@@ -93,16 +98,30 @@ export async function startOrders(open: () => Promise<Setup>, { actions = true }
     }
   }
 
+  @SwarmWorker({ idleMs: 50, inbox: true })
+  class Account {
+    @SwarmState() private total = 0;
+
+    onWorkerStart({ name }: WorkerContext): void {
+      if (name === faults.brokenAccount) throw new Error('the ledger is gone');
+    }
+
+    @MessagePattern('add')
+    add(): number {
+      return ++this.total;
+    }
+  }
+
   const boot = async (peer?: INestApplication) => {
     const other = peer?.get(SwarmCluster).self;
     const discovery = other ? [staticPeers([`${other.host}:${other.port}`])] : [];
     const app = await bootServer(
       {
         imports: [
-          SwarmModule.forRoot({ ...PATIENT, cluster: 'shop', discovery, store: setup.store() }),
+          SwarmModule.forRoot({ ...PATIENT, ...timeouts, cluster: 'shop', discovery, store: setup.store() }),
           SwarmDashboardModule.forRoot({ guards: [everybody], actions }),
         ],
-        providers: [Order, Wallet],
+        providers: [Order, Wallet, Account],
       },
       { adapter: setup.adapter() },
     );
