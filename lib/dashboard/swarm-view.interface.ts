@@ -250,6 +250,8 @@ export interface NameView extends NameHit {
   readonly why: Sentence;
   readonly runsSince: number | null;
   readonly waitingMessages: number | null;
+  /** Set if a message has waited too long. `handler` names what it waits for, such as `handler "pay"`. */
+  readonly mailboxDelay?: { readonly waiting: number; readonly waitedMs: number; readonly handler?: string };
   readonly state: {
     readonly bytes: number | null;
     readonly keptIn: TypeView['keptIn'];

@@ -15,6 +15,7 @@ import {
   unfitNodes,
 } from './call-findings.js';
 import type { FindingsSource } from './findings-source.interface.js';
+import { delayedWorkers } from './mailbox-findings.js';
 import { refusedCalls } from './overload-findings.js';
 import { failedWakes, failingTasks, uncheckedTasks } from './task-findings.js';
 import { listed, node, remedyFor, sentenceOf, withNodes } from '../sentences.js';
@@ -42,6 +43,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...unfitNodes(source),
     ...blockedWorkers(source),
     ...failedWakes(source),
+    ...delayedWorkers(source),
     ...refusedCalls(source),
     ...failingCalls(source),
     ...evictedKeys(source),

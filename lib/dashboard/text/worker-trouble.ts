@@ -9,6 +9,7 @@ import type {
   TaskView,
   UnknownNameView,
 } from '../swarm-view.interface.js';
+import { mailboxTroubleOf } from './mailbox-trouble.js';
 import { counted, MINUTE, moment } from './quantities.js';
 import { commandText } from './shell-command.js';
 import { causeOf, nounOf, stepOf } from './task-progress.js';
@@ -61,11 +62,18 @@ export function troubleOf(view: NameView, now: number): Finding[] {
     )
     .sort((one, other) => Number(other.level === 'act') - Number(one.level === 'act'))
     .slice(0, SHOWN_TASKS);
-  own.unshift(...(hold ? [HOLDS[hold](name)] : []), ...failedStartOf(view, now));
+  own.unshift(...(hold ? [HOLDS[hold](name)] : []), ...failedStartOf(view, now), ...delayOf(view));
   if (!incoming) return own;
   const { count, first } = incoming;
   const others = count > 1 ? `, one of ${counted(count, 'waiting sender')}` : '';
   return [...own, findingOf(first, 'An incoming', ['From ', worker(first.name), `${others}: `])];
+}
+
+/** A hold already explains why messages wait. */
+function delayOf({ name, hold, mailboxDelay }: NameView): Finding[] {
+  return mailboxDelay && !hold
+    ? [{ title: 'It’s stuck or too slow', ...mailboxTroubleOf(name, mailboxDelay) }]
+    : [];
 }
 
 /** Returns the error that keeps a worker from running. Unless it's registered, only its callers know that. */

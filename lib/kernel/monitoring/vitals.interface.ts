@@ -5,6 +5,7 @@ import type { StoreStatus } from '../durability/connection/store-connection.js';
 import type { ReaderKind } from '../streams/stream-parts.js';
 import type { ListedReminder } from './pending-reminders.js';
 import type { SwarmNode, SwarmSnapshot } from './swarm-snapshot.interface.js';
+import type { MailboxDelay } from '../workers/mailbox/mailbox-delay.js';
 import type { TaskSummary } from '../workers/tasks/task-summary.js';
 
 /**
@@ -116,6 +117,8 @@ export interface WorkerVitals {
   /** Set if the worker handles no messages, because it's being deleted or an operator has paused it. */
   readonly hold?: 'ending' | 'paused';
   readonly waitingMessages: number;
+  /** Set if a message has waited too long. */
+  readonly mailboxDelay?: MailboxDelay;
   /** The size of the serialized state, or `null` if it's neither replicated nor persisted. */
   readonly stateBytes: number | null;
   /** The number of entries in each collection. */

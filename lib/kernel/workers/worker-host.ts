@@ -28,6 +28,12 @@ import type {
   HostedType,
   RunningTask,
 } from './handlers/hosted-type.js';
+import {
+  type DelayedWorker,
+  mailboxAgeOf,
+  type MailboxDelay,
+  mailboxDelayOf,
+} from './mailbox/mailbox-delay.js';
 import { MailboxMemory } from './mailbox/mailbox-memory.js';
 import { MailboxScheduler } from './mailbox/mailbox-scheduler.js';
 import type { Message } from './mailbox/message.js';
@@ -674,11 +680,28 @@ export class WorkerHost {
     const ages = new Map<string, number>();
     if (!this.shared?.mailboxMemory.size) return ages;
     const now = this.parts.runtime.now();
-    for (const { hosted, mailbox, readers } of this.activations.values()) {
-      const age = now - Math.min(mailbox.oldestSince, readers?.reads.mailbox.oldestSince ?? Infinity);
-      if (age > 0 && age > (ages.get(hosted.definition.type) ?? 0)) ages.set(hosted.definition.type, age);
+    for (const activation of this.activations.values()) {
+      const { type } = activation.hosted.definition;
+      const age = mailboxAgeOf(activation, now);
+      if (age > (ages.get(type) ?? 0)) ages.set(type, age);
     }
     return ages;
+  }
+
+  /** See `mailboxDelayOf`. */
+  mailboxDelay(name: string): MailboxDelay | undefined {
+    const activation = this.activations.get(name);
+    return activation && mailboxDelayOf(activation, this.parts.runtime.now());
+  }
+
+  /** Returns up to `limit` workers that have a `mailboxDelay`, longest first. */
+  delayedWorkers(limit: number): DelayedWorker[] {
+    if (!this.shared?.mailboxMemory.size) return [];
+    const now = this.parts.runtime.now();
+    return topOf(this.activations.values(), limit, (one) => mailboxAgeOf(one, now)).flatMap((one) => {
+      const delay = mailboxDelayOf(one, now);
+      return delay ? Object.assign(delay, { name: one.name, type: one.hosted.definition.type }) : [];
+    });
   }
 
   /** Returns the number of workers on this node and the total number of messages in their mailboxes. */

@@ -7,6 +7,7 @@ import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
 import type { RestartReport } from './restart-counts.js';
 import type { CrowdedKeys } from '../../kernel/workers/deduplication/crowded-keys.js';
+import type { DelayedWorker } from '../../kernel/workers/mailbox/mailbox-delay.js';
 import type { Advice } from '../../common/runtime/advice.js';
 import type { RelayBacklog } from '../../kernel/workers/api/relay-definitions.interface.js';
 
@@ -72,6 +73,8 @@ export interface NodeReport {
   readonly failedWakes?: { readonly count: number; readonly first: readonly FailedWake[] };
   /** The workers that are waiting to restart after a failure. Absent if there are none. */
   readonly failedWorkers?: readonly FailedWorkers[];
+  /** The workers whose messages have waited the longest, if that's too long. Absent if there are none. */
+  readonly delayedWorkers?: readonly DelayedWorker[];
   /** The recent events for which `isIncident` is true. Absent if there are none. */
   readonly incidents?: readonly EventSummary[];
   /** The restarts after failed handlers in the last hour. Absent if there are none. */

@@ -119,13 +119,17 @@ export class Mailbox implements Queue {
     return this.runningHandlers >= this.owner.concurrency;
   }
 
-  /** Names the handler that the queued messages are waiting for, if they are. */
-  get delayReason(): string | undefined {
+  /** Names the handler that the queued messages are waiting for, if they are, such as `handler "pay"`. */
+  get awaitedHandler(): string | undefined {
     const { latest } = this;
     // The reminders' placeholder has no pattern.
     if (!this.isOccupied || !latest) return undefined;
-    const handler = typeof latest === 'string' ? `handler "${latest}"` : `reminder "${latest.pattern}"`;
-    return `it was waiting in the mailbox for the ${handler} to finish`;
+    return typeof latest === 'string' ? `handler "${latest}"` : `reminder "${latest.pattern}"`;
+  }
+
+  get delayReason(): string | undefined {
+    const handler = this.awaitedHandler;
+    return handler && `it was waiting in the mailbox for the ${handler} to finish`;
   }
 
   /** Called with the pattern or the reminder that the dispatched message stands for. */
