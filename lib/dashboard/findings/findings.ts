@@ -17,6 +17,7 @@ import {
 import type { FindingsSource } from './findings-source.interface.js';
 import { delayedWorkers } from './mailbox-findings.js';
 import { refusedCalls } from './overload-findings.js';
+import { failedSaves, lackingReplicas } from './state-findings.js';
 import { failedWakes, failingTasks, uncheckedTasks } from './task-findings.js';
 import { listed, node, remedyFor, sentenceOf, withNodes } from '../sentences.js';
 import type { SwarmPicture } from '../swarm-picture.js';
@@ -41,6 +42,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...lostLeases(source),
     ...unavailableStore(source),
     ...unfitNodes(source),
+    ...failedSaves(source),
     ...blockedWorkers(source),
     ...failedWakes(source),
     ...delayedWorkers(source),
@@ -62,6 +64,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...silentNodes(source),
     ...stallingNodes(source),
     ...versions(source),
+    ...lackingReplicas(source),
     ...lostStates(source),
     ...restartsAfterErrors(source),
     ...loggedWarnings(source),

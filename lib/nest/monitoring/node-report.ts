@@ -2,6 +2,7 @@
 // exchange these, so only add fields, and don't assume that a peer sends every field.
 import type { StateLocation, UnfitVitals, WorkerVitals } from '../../kernel/monitoring/vitals.interface.js';
 import type { FailedWorkers } from '../../kernel/monitoring/failed-workers.js';
+import type { FailedSave, LackingReplicas } from '../../kernel/monitoring/unsaved-states.js';
 import type { FailedWake } from '../../kernel/sleep/due-reminders.js';
 import type { ActivityReport, StoreReport } from './activity-report.js';
 import type { EventSummary } from './event-summaries.js';
@@ -75,6 +76,10 @@ export interface NodeReport {
   readonly failedWorkers?: readonly FailedWorkers[];
   /** The workers whose messages have waited the longest, if that's too long. Absent if there are none. */
   readonly delayedWorkers?: readonly DelayedWorker[];
+  /** Absent if every state has enough replicas. */
+  readonly lackingReplicas?: LackingReplicas;
+  /** One of the workers that `store.unsaved` counts. Absent during an outage. */
+  readonly failedSave?: FailedSave;
   /** The recent events for which `isIncident` is true. Absent if there are none. */
   readonly incidents?: readonly EventSummary[];
   /** The restarts after failed handlers in the last hour. Absent if there are none. */

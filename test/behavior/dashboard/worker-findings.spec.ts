@@ -1,5 +1,5 @@
 // Tests the findings about workers that are running but unwell, in virtual time.
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { LiveSwarmView } from '../../../lib/dashboard/swarm-view.js';
 import type { NameView } from '../../../lib/dashboard/swarm-view.interface.js';
 import { troubleOf } from '../../../lib/dashboard/text/worker-trouble.js';
@@ -8,6 +8,7 @@ import type {
   HandlerEntry,
   WorkerDefinition,
 } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
+import { StoreError, WorkerStore } from '../../../lib/stores/index.js';
 import { monitorNode } from '../../simulation/harness/monitor-node.js';
 import { SimulatedSwarm } from '../../simulation/harness/simulated-swarm.js';
 import { until } from '../support/swarm-view.js';
@@ -76,4 +77,43 @@ it('names a hung handler that messages wait for, until its worker is restarted',
   await swarm.settle(kernel.restart(NAME, {}));
   await swarm.advance(2_000);
   expect([(await findings()).filter(({ level }) => level !== 'note'), await trouble()]).toEqual([[], []]);
+});
+
+it("names a worker whose saves fail while the store is available, until it's saved", async () => {
+  const { swarm, cast, findings } = await withCart({ isStored: true });
+  const save = vi.spyOn(WorkerStore.prototype, 'save');
+  onTestFinished(() => save.mockRestore());
+  save.mockImplementation(async (requests) =>
+    requests.map(
+      () => new StoreError('PostgreSQL', 'save', [NAME], new Error('the row is locked'), 'locked'),
+    ),
+  );
+  cast('add');
+  await swarm.advance(30_000);
+  expect(await findings()).toMatchObject([
+    {
+      level: 'act',
+      title: 'The state of 1 worker cannot be saved',
+      text: expect.arrayContaining([{ name: NAME }, expect.stringContaining('row is locked')]),
+    },
+  ]);
+  save.mockRestore();
+  await swarm.advance(10_000);
+  expect(await findings()).toEqual([]);
+});
+
+it('names a worker whose state has too few replicas, until a node joins', async () => {
+  const { swarm, cast, findings } = await withCart({}, 1);
+  cast('add');
+  await swarm.advance(3_000);
+  expect(await findings()).toMatchObject([
+    {
+      level: 'note',
+      title: 'The state of 1 worker has too few replicas',
+      text: expect.arrayContaining([{ name: NAME }]),
+    },
+  ]);
+  monitorNode(swarm.boot().node);
+  await swarm.advance(20_000);
+  expect(await findings()).toEqual([]);
 });

@@ -273,3 +273,10 @@ it('reports a store that only another node cannot reach', () => {
     },
   ]);
 });
+
+it('warns of too few replicas, unless they are being rebuilt', () => {
+  const levelOf = (unplaced: number) =>
+    found({ reports: new Map([[idOf('b'), reportOf({ lackingReplicas: { count: 2, unplaced } })]]) })[0]
+      ?.level;
+  expect([levelOf(0), levelOf(1)]).toEqual(['note', 'watch']);
+});
