@@ -155,6 +155,15 @@ export interface ReminderView {
   readonly due: number;
 }
 
+/** A reminder that is waiting for a retry. */
+export interface FailingReminderView {
+  readonly name: string;
+  readonly pattern: string;
+  readonly attempts: number;
+  /** True if crashes have interrupted it so often that it's retried only once an hour. */
+  readonly isQuarantined: boolean;
+}
+
 export interface TaskView {
   /** The name of the task's field. */
   readonly task: string;
@@ -182,6 +191,8 @@ export interface FailingTasksView {
   readonly tasks: ReadonlyArray<TaskView & { readonly name: string; readonly type: string }>;
   /** False if the search stopped at a limit, or a node didn't reply. */
   readonly isComplete: boolean;
+  /** The failing reminders, worst first. Absent if there are none. `hasMore` is true if the list was cut off. */
+  readonly reminders?: { readonly first: readonly FailingReminderView[]; readonly hasMore: boolean };
 }
 
 /** An action on one of a worker's tasks. `repeat` is a retry that may run a step again. */
@@ -272,6 +283,8 @@ export interface NameView extends NameHit {
   /** The worker's next reminders. */
   readonly reminders: readonly ReminderView[];
   readonly reminderCount: number;
+  /** The worst of its failing reminders, if it has any. */
+  readonly failingReminder?: FailingReminderView;
   /** The worker's first tasks, without their data or results. */
   readonly tasks: readonly TaskView[];
   readonly taskCount: number;

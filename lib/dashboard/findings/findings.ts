@@ -18,7 +18,7 @@ import type { FindingsSource } from './findings-source.interface.js';
 import { delayedWorkers } from './mailbox-findings.js';
 import { refusedCalls } from './overload-findings.js';
 import { failedSaves, lackingReplicas } from './state-findings.js';
-import { failedWakes, failingTasks, uncheckedTasks } from './task-findings.js';
+import { failedWakes, failingReminders, failingTasks, uncheckedTasks } from './task-findings.js';
 import { listed, node, remedyFor, sentenceOf, withNodes } from '../sentences.js';
 import type { SwarmPicture } from '../swarm-picture.js';
 import type { Finding, FindingLevel, NodeView, Sentence } from '../swarm-view.interface.js';
@@ -55,6 +55,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...failedJobs(source),
     ...failedSingletons(source),
     ...failingTasks(source),
+    ...failingReminders(source),
     ...backlogs(source),
     ...crashedNodes(source),
     ...uncertainNodes(source),

@@ -1,10 +1,11 @@
-// Findings about tasks that keep failing, or whose workers can't wake.
+// Findings about tasks and reminders that keep failing, or whose workers can't wake.
 import { isBlocked } from '../../kernel/workers/tasks/task-summary.js';
 import { briefly, listed, sentenceOf, worker } from '../sentences.js';
 import type { FailingTasksView, Finding } from '../swarm-view.interface.js';
 import { counted } from '../text/quantities.js';
 import type { FindingsSource } from './findings-source.interface.js';
 import { isRelayName } from '../../common/entries/index.js';
+import { reminderTroubleOf } from '../text/reminder-trouble.js';
 import { nounOf } from '../text/task-progress.js';
 
 /** The number of failed attempts from which a task is reported. */
@@ -27,6 +28,17 @@ export function failingTasks({ tasks: found }: FindingsSource): Finding[] {
       remedy: [`Fix the cause. The tasks are retried automatically.${all}`],
     }),
   ];
+}
+
+export function failingReminders({ tasks: { reminders, isComplete } }: FindingsSource): Finding[] {
+  const [first] = reminders?.first ?? [];
+  if (!reminders || !first) return [];
+  const { level, text, remedy } = reminderTroubleOf(first);
+  const others = [...new Set(reminders.first.map(({ name }) => name))].slice(1);
+  const more = others.length > 0 ? [' See also ', ...listed(others.map(worker)), '.'] : [];
+  const amount = counted(reminders.first.length, 'reminder is', 'reminders are');
+  const title = `${isComplete && !reminders.hasMore ? '' : 'At least '}${amount} failing`;
+  return [{ level, title, text: [worker(first.name), ': ', ...text, ...more], remedy }];
 }
 
 /** Says so if the search for failing tasks may have missed some. */

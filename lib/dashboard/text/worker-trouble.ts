@@ -11,6 +11,7 @@ import type {
 } from '../swarm-view.interface.js';
 import { mailboxTroubleOf } from './mailbox-trouble.js';
 import { counted, MINUTE, moment } from './quantities.js';
+import { reminderTroubleOf } from './reminder-trouble.js';
 import { commandText } from './shell-command.js';
 import { causeOf, nounOf, stepOf } from './task-progress.js';
 import { STATUSES } from './words.js';
@@ -63,6 +64,8 @@ export function troubleOf(view: NameView, now: number): Finding[] {
     .sort((one, other) => Number(other.level === 'act') - Number(one.level === 'act'))
     .slice(0, SHOWN_TASKS);
   own.unshift(...(hold ? [HOLDS[hold](name)] : []), ...failedStartOf(view, now), ...delayOf(view));
+  if (view.failingReminder)
+    own.push({ title: 'Its reminder is failing', ...reminderTroubleOf(view.failingReminder) });
   if (!incoming) return own;
   const { count, first } = incoming;
   const others = count > 1 ? `, one of ${counted(count, 'waiting sender')}` : '';

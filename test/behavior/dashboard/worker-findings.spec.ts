@@ -20,6 +20,7 @@ async function withCart(more: Partial<WorkerDefinition> = {}, hosts = 2) {
   const handlers: Record<string, HandlerEntry['invoke']> = {
     hang: () => new Promise(() => undefined),
     add: (cart) => ++(cart as { total: number }).total,
+    expire: () => Promise.reject(new Error('the mailer is down')),
   };
   const cart: WorkerDefinition = {
     type: 'Cart',
@@ -116,4 +117,25 @@ it('names a worker whose state has too few replicas, until a node joins', async 
   monitorNode(swarm.boot().node);
   await swarm.advance(20_000);
   expect(await findings()).toEqual([]);
+});
+
+it.each([
+  ['replicated', {}],
+  ['sleeping', { isStored: true, idleMs: 100 }],
+])("reports a %s worker's failing reminder, until it succeeds", async (kind, more) => {
+  const { swarm, kernel, handlers, findings, trouble } = await withCart({
+    ...more,
+    onCreate: (_cart, context) => context.remind('expire', { inMs: 10_000 }),
+  });
+  expect(await findings()).toEqual([]);
+  await swarm.advance(600_000);
+  if (kind === 'sleeping') await until(swarm, 'it sleeps', () => kernel.explain(NAME).node === undefined);
+  const text = expect.stringMatching(/^Its “expire” reminder has failed \d+ times in a row/);
+  expect(await findings()).toMatchObject([
+    { level: 'watch', title: '1 reminder is failing', text: [{ name: NAME }, ': ', text] },
+  ]);
+  expect(await trouble()).toMatchObject([{ text: [text] }]);
+  handlers['expire'] = () => undefined;
+  await swarm.advance(310_000);
+  expect([await findings(), await trouble()]).toEqual([[], []]);
 });
