@@ -13,6 +13,8 @@ import { count, counted, percent } from '../text/quantities.js';
 const MAX_FAILED_SHARE = 0.05;
 const MIN_CALLS = 10;
 const CAUSES_SHOWN = 5;
+/** The threshold of the `SwarmNotificationQueueFilling` alert. */
+const MAX_QUEUE_USAGE = 0.01;
 
 /** Reports that this node is standing by. The nodes that it can reach are on the same side. */
 export function standby({ picture: { vitals } }: FindingsSource): Finding[] {
@@ -38,6 +40,20 @@ export function missingLinks({ picture: { vitals } }: FindingsSource): Finding[]
       ? []
       : [{ level: 'act', title, text: [`It reports that ${cause}.`], remedy: [`${remedy}.`] }],
   );
+}
+
+/** Reports that the database's notification queue, which carries the links, is filling up. */
+export function fillingQueue({ picture: { vitals } }: FindingsSource): Finding[] {
+  const usage = vitals.carrier?.queueUsage ?? 0;
+  if (usage <= MAX_QUEUE_USAGE) return [];
+  return [
+    {
+      level: 'act',
+      title: `PostgreSQL's notification queue is ${percent(usage)} full`,
+      text: ["A listener, such as a frozen node, isn't reading. The links stop once the queue is full."],
+      remedy: ['Stop that process, or close its connection.'],
+    },
+  ];
 }
 
 /** Reports each node that has a fault of its own. */

@@ -8,6 +8,7 @@ import {
   crowdedKeys,
   evictedKeys,
   failingCalls,
+  fillingQueue,
   missingLinks,
   restartsAfterErrors,
   standby,
@@ -15,6 +16,7 @@ import {
   unfitNodes,
 } from './call-findings.js';
 import type { FindingsSource } from './findings-source.interface.js';
+import { droppedMessages, missedRuns } from './loss-findings.js';
 import { delayedWorkers } from './mailbox-findings.js';
 import { refusedCalls } from './overload-findings.js';
 import { failedSaves, lackingReplicas } from './state-findings.js';
@@ -29,6 +31,8 @@ import { backlogs } from './backlog-findings.js';
 
 /** How many times a node must be suspected within `INCIDENT_MS` to be reported. */
 const OFTEN = 3;
+/** How long a node may take to join, as for the `SwarmNodeNotUp` alert. */
+const JOIN_MS = 120_000;
 
 /** Returns all current findings, most severe first. */
 export function findingsOf(source: FindingsSource): Finding[] {
@@ -37,6 +41,7 @@ export function findingsOf(source: FindingsSource): Finding[] {
   const found = [
     ...standby(source),
     ...missingLinks(source),
+    ...fillingQueue(source),
     ...haltedTypes(source),
     ...unreachableNodes(source),
     ...lostLeases(source),
@@ -64,9 +69,12 @@ export function findingsOf(source: FindingsSource): Finding[] {
     ...hostlessWorkers(source),
     ...silentNodes(source),
     ...stallingNodes(source),
+    ...joiningNodes(source),
     ...versions(source),
     ...lackingReplicas(source),
     ...lostStates(source),
+    ...droppedMessages(source),
+    ...missedRuns(source),
     ...restartsAfterErrors(source),
     ...loggedWarnings(source),
   ];
@@ -320,6 +328,21 @@ function silentNodes({ picture }: FindingsSource): Finding[] {
         ...withNodes(sentenceOf(first.why), [first.id]),
       ],
       remedy: [...remedyFor(REMEDIES['node-suspected'], { node: first.id }), '.'],
+    },
+  ];
+}
+
+function joiningNodes({ picture }: FindingsSource): Finding[] {
+  const late = picture.vitals.nodes.filter(
+    ({ status, startedAt }) => status === 'joining' && picture.now - startedAt > JOIN_MS,
+  );
+  if (late.length === 0) return [];
+  return [
+    {
+      level: 'watch',
+      title: `${names(late)} ${areOrIs(late.length)} still joining after ${span(JOIN_MS)}`,
+      text: ['A node hosts no workers until it has joined.'],
+      remedy: ['Check the log of ', ...links(late), '.'],
     },
   ];
 }

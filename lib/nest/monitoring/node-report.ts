@@ -80,6 +80,8 @@ export interface NodeReport {
   readonly lackingReplicas?: LackingReplicas;
   /** One of the workers that `store.unsaved` counts. Absent during an outage. */
   readonly failedSave?: FailedSave;
+  /** How many runs each job has missed in the last hour. Absent if none has. */
+  readonly missedRuns?: ReadonlyArray<{ readonly job: string; readonly count: number }>;
   /** The recent events for which `isIncident` is true. Absent if there are none. */
   readonly incidents?: readonly EventSummary[];
   /** The restarts after failed handlers in the last hour. Absent if there are none. */

@@ -280,3 +280,39 @@ it('warns of too few replicas, unless they are being rebuilt', () => {
       ?.level;
   expect([levelOf(0), levelOf(1)]).toEqual(['note', 'watch']);
 });
+
+it('reports a notification queue that is filling up', () => {
+  const at = (queueUsage: number) =>
+    found({
+      picture: pictureOf(NAMES, {
+        carrier: { outage: undefined, isPaused: false, queueUsage, rejectedPackets: 0 },
+      }),
+    });
+  expect([at(0.01), at(0.02)]).toMatchObject([
+    [],
+    [{ level: 'act', title: expect.stringContaining('queue') }],
+  ]);
+});
+
+it('reports a node that is still joining after two minutes', () => {
+  const after = (ms: number) => {
+    const picture = pictureOf(NAMES);
+    Object.assign(picture.vitals.nodes[1]!, { status: 'joining', startedAt: NOW - ms });
+    return found({ picture });
+  };
+  expect([after(60_000), after(121_000)]).toMatchObject([
+    [],
+    [{ level: 'watch', title: 'b is still joining after 2 min' }],
+  ]);
+});
+
+it("notes the last hour's dropped messages and missed runs of all nodes", () => {
+  const report = reportOf({
+    lastHour: { failed: 0, dropped: 1, conflicts: 0 },
+    missedRuns: [{ job: 'nightly', count: 2 }],
+  });
+  expect(found({ reports: new Map(NAMES.map((name) => [idOf(name), report])) })).toMatchObject([
+    { level: 'note', title: '3 messages were dropped in the last hour' },
+    { level: 'note', title: 'nightly missed 6 runs in the last hour' },
+  ]);
+});
