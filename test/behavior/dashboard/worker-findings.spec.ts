@@ -35,7 +35,8 @@ async function withCart(more: Partial<WorkerDefinition> = {}, hosts = 2) {
   const swarm = new SimulatedSwarm({
     seed: 5,
     nodesAt: (port) => ({ hosting: port !== 7_000 }),
-    kernel: { strategy: ring() },
+    // A restart waits five seconds for a hung handler, and the queued casts wait for the default timeout.
+    kernel: { strategy: ring(), callTimeoutMs: 15_000 },
     definitions: () => new Map([['Cart', cart]]),
     hasDatabase: more.isStored === true,
   });
@@ -77,7 +78,12 @@ it('names a hung handler that messages wait for, until its worker is restarted',
   expect(await trouble()).toMatchObject([{ level: 'act', text: [text], remedy }]);
   await swarm.settle(kernel.restart(NAME, {}));
   await swarm.advance(2_000);
-  expect([(await findings()).filter(({ level }) => level !== 'note'), await trouble()]).toEqual([[], []]);
+  expect([await findings(), await trouble()]).toEqual([[], []]);
+  expect(
+    await swarm.settle(
+      kernel.call(NAME, { pattern: 'add', data: undefined, chain: [], timeoutMs: undefined }),
+    ),
+  ).toBe(3);
 });
 
 it("names a worker whose saves fail while the store is available, until it's saved", async () => {
