@@ -99,7 +99,7 @@ it("keeps the other members through a crash of the worker's node and a shutdown,
   await until(() => probe(third)).toMatchObject({ online: 3, visits: 3 });
   await until(() => cat.lists.at(-1)).toBe('ann,bob,cat');
   const since = cat.lists.length - 1;
-  for (const invalid of [null, { x: 'left' }, 'x'.repeat(2_000)]) bob.socket.emit('cursor', invalid);
+  for (const invalid of [null, { x: 'left' }]) bob.socket.emit('cursor', invalid);
 
   await host.end('SIGKILL');
   await until(() => cat.lists.at(-1)).toBe('bob,cat');

@@ -73,13 +73,14 @@ it.each(RUNS)('expires the sleeping workers of %s, unless they are called, in %s
     if (release !== '0.2.0') await untilRowsAre([0, 0]);
   });
   if (release === '0.2.0') {
-    // The count starts when a sweep first finds the rows.
+    // The count starts `idleMs` after a sweep first finds the rows, because they may have been in use until a deploy.
     hours++;
     await run('current', openStore, async (swarm) => {
-      await untilRowsAre([1, 1]);
+      await untilRowsAre([2, 2]);
       const { items } = await swarm.list('Cart');
       expect(items).toEqual(expect.arrayContaining(names.map((name) => ({ name, sleeping: true }))));
     });
+    hours++;
   }
   await run('current', openStore, async (swarm) => {
     expect(await swarm.call('visited', 'show')).toBe(1);
