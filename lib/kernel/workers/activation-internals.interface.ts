@@ -11,6 +11,8 @@ export interface ActivationInternals extends OwningActivation {
   readonly sleep: { readonly isAsleep: boolean; timerEnded(): void } | undefined;
   /** The instance's timers, which are canceled when it stops. */
   timers: Set<Timer> | undefined;
+  /** True while an `InstanceRestart` is running. The activation keeps its state meanwhile. */
+  readonly replacesInstance: boolean;
   /** True if a draining node has run the `sleep` hook, and no message has arrived since. */
   isFlushed: boolean | undefined;
   /** Set from when a move or sleep is about to take the state until the worker resumes. */
