@@ -87,12 +87,14 @@ export function checkNames(
       !isInternalKey(key) && !removedFields.includes(key) && !fields.some((field) => field.name === key),
   );
   if (unknown.length === 0) return;
+  const describeField = (field: StateField): string =>
+    placeOf(type, field) + (field.name === field.key ? '' : ` (saved as "${field.name}")`);
   const describe = (missing: readonly StateField[]): string => {
     const ifRenamed = missing.every(({ isOutput }) => isOutput)
       ? 'If you renamed an output, restore its name to keep its items'
       : `If you renamed a field, keep its saved name with @SwarmState({ name: '${unknown[0]}' }), or convert it in migrations`;
     return (
-      `has saved ${unknown.map((key) => `"${key}"`).join(' and ')}, which ${type} doesn't declare, and nothing for ${missing.map((field) => placeOf(type, field)).join(' and ')}. ` +
+      `has saved ${unknown.map((key) => `"${key}"`).join(' and ')}, which ${type} doesn't declare, and nothing for ${missing.map(describeField).join(' and ')}. ` +
       `${ifRenamed}. If you removed it, list it in removedFields`
     );
   };
