@@ -8,6 +8,7 @@ import { IncomingMoves } from '../../../lib/kernel/handoff/incoming-moves.js';
 import { Rebalancer } from '../../../lib/kernel/handoff/rebalancer.js';
 import { CapableHosts } from '../../../lib/kernel/registration/capable-hosts.js';
 import { Activation } from '../../../lib/kernel/workers/activation.js';
+import * as mismatches from '../../../lib/kernel/workers/fields/field-mismatches.js';
 import * as migrations from '../../../lib/kernel/workers/fields/migrate-state.js';
 import { WorkerHost } from '../../../lib/kernel/workers/worker-host.js';
 import type { NodeFault } from '../../../lib/protocol/node-info.js';
@@ -91,7 +92,11 @@ export const handoffMutations: readonly Mutation[] = [
     name: 'runs a state of a newer version',
     violation: /^P10: /,
     run: (seed) => rollback(seed, 'store', 'new'),
-    inject: () => replaceFunction(migrations, migrations.needsMigration, () => false),
+    inject() {
+      // The new version renames a field, which would be refused too.
+      replaceFunction(mismatches, mismatches.checkSavedFields, () => undefined);
+      replaceFunction(migrations, migrations.needsMigration, () => false);
+    },
   },
   {
     name: "keeps restarting a worker whose state it can't unpack",
