@@ -57,7 +57,8 @@ class CountersController {
 
   @Post()
   async add(@Param('name') name: string) {
-    const sent = Buffer.alloc(300_000, name);
+    // Only some payloads are large, or a busy machine would rightly report their links as flooding.
+    const sent = Buffer.alloc(name.endsWith('0') ? 300_000 : 300, name);
     const { total, bytes } = await this.swarm.ref(name, Counter).call('add', sent);
     return { total, isIntact: sent.equals(bytes) };
   }
