@@ -20,6 +20,11 @@ export function listed(parts: readonly Part[], shown = 4): Sentence {
   );
 }
 
+/** Returns a sentence that names more workers with the same problem, or nothing if there are none. */
+export function seeAlso(names: readonly string[]): Sentence {
+  return names.length > 0 ? [' See also ', ...listed(names.map(worker)), '.'] : [];
+}
+
 /** Capitalizes the text and adds a period if it has no closing punctuation. */
 export function sentenceOf(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?…]$/.test(text) ? '' : '.'}`;

@@ -1,6 +1,6 @@
 // Findings about workers whose messages have waited too long.
 import { groupBy } from '../../common/collections/group-by.js';
-import { listed, node, worker } from '../sentences.js';
+import { node, seeAlso, worker } from '../sentences.js';
 import type { Finding } from '../swarm-view.interface.js';
 import { mailboxTroubleOf } from '../text/mailbox-trouble.js';
 import type { FindingsSource } from './findings-source.interface.js';
@@ -17,8 +17,7 @@ export function delayedWorkers({ picture, reports }: FindingsSource): Finding[] 
     groupBy(all, ({ type }) => type),
     ([type, [first, ...others]]): Finding => {
       const { level, text, remedy } = mailboxTroubleOf(first.name, first);
-      const more =
-        others.length > 0 ? [' See also ', ...listed(others.map(({ name }) => worker(name))), '.'] : [];
+      const more = seeAlso(others.map(({ name }) => name));
       return {
         level,
         title: `${others.length > 0 ? `Several ${type} workers are` : `1 ${type} worker is`} stuck or too slow`,

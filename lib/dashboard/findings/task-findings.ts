@@ -1,6 +1,6 @@
 // Findings about tasks and reminders that keep failing, or whose workers can't wake.
 import { isBlocked } from '../../kernel/workers/tasks/task-summary.js';
-import { briefly, listed, sentenceOf, worker } from '../sentences.js';
+import { briefly, seeAlso, sentenceOf, worker } from '../sentences.js';
 import type { FailingTasksView, Finding } from '../swarm-view.interface.js';
 import { counted } from '../text/quantities.js';
 import type { FindingsSource } from './findings-source.interface.js';
@@ -35,7 +35,7 @@ export function failingReminders({ tasks: { reminders, isComplete } }: FindingsS
   if (!reminders || !first) return [];
   const { level, text, remedy } = reminderTroubleOf(first);
   const others = [...new Set(reminders.first.map(({ name }) => name))].slice(1);
-  const more = others.length > 0 ? [' See also ', ...listed(others.map(worker)), '.'] : [];
+  const more = seeAlso(others);
   const amount = counted(reminders.first.length, 'reminder is', 'reminders are');
   const title = `${isComplete && !reminders.hasMore ? '' : 'At least '}${amount} failing`;
   return [{ level, title, text: [worker(first.name), ': ', ...text, ...more], remedy }];
@@ -71,8 +71,7 @@ export function failedWakes({ reports }: FindingsSource): Finding[] {
   return [...reports.values()].flatMap(({ failedWakes: found }): Finding | [] => {
     const [first, ...others] = found?.first ?? [];
     if (!found || !first) return [];
-    const more =
-      others.length > 0 ? [' See also ', ...listed(others.map(({ name }) => worker(name))), '.'] : [];
+    const more = seeAlso(others.map(({ name }) => name));
     return {
       level: 'act',
       title: `${counted(found.count, 'sleeping worker')} cannot start`,
@@ -98,6 +97,6 @@ function findingOf(
   const others = [...new Set(tasks.map(({ name }) => name))].slice(1);
   const title = `${isComplete ? '' : 'At least '}${counted(tasks.length, 'task')} ${tasks.length === 1 ? 'is' : 'are'} ${condition}`;
   const text = [`The ${nounOf(first)} of `, worker(first.name), `: ${briefly(first.reason ?? '')}`];
-  const more = others.length > 0 ? [' See also ', ...listed(others.map(worker)), '.'] : [];
+  const more = seeAlso(others);
   return [{ ...advice, title, text: [...text, ...more] }];
 }

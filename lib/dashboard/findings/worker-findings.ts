@@ -1,7 +1,7 @@
 // Findings about registered workers that aren't running.
 import { groupBy } from '../../common/collections/group-by.js';
 import { REMEDIES } from '../../common/events/index.js';
-import { briefly, listed, node, remedyFor, worker } from '../sentences.js';
+import { briefly, node, remedyFor, seeAlso, worker } from '../sentences.js';
 import { sumOf } from '../swarm-picture.js';
 import type { Finding, Sentence } from '../swarm-view.interface.js';
 import { counted } from '../text/quantities.js';
@@ -56,9 +56,9 @@ function failedByType(
     groupBy(all, ({ type }) => type),
     ([type, group]) => {
       const [{ id, reason }] = group;
-      const [first, ...others] = group.flatMap(({ names }) => names).map(worker);
-      const more = others.length > 0 ? [' See also ', ...listed(others.slice(0, 4)), '.'] : [];
-      const text = [first!, ' on ', node(id), `: ${briefly(reason)}`, ...more];
+      const [first, ...others] = group.flatMap(({ names }) => names);
+      const more = seeAlso(others.slice(0, 4));
+      const text = [worker(first!), ' on ', node(id), `: ${briefly(reason)}`, ...more];
       return { type, count: sumOf(group.map(({ count }) => count)), text };
     },
   );
