@@ -1,4 +1,4 @@
-// The quick start's counter, with the options of docs/start/production.md if it has a store. Decorators are applied by hand, so that nothing needs a compiler.
+// The quick start's counter, with the default options and a secret. Decorators are applied by hand, so that nothing needs a compiler.
 import 'reflect-metadata';
 import { Controller, Headers, Inject, Module, Param, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -17,7 +17,7 @@ import {
 const decorate = ({ prototype }, name, decorator) =>
   decorator(prototype, name, Object.getOwnPropertyDescriptor(prototype, name));
 
-/** Opens a store with the safe settings from docs/databases/README.md. */
+/** Opens a store as docs/databases/ recommends. */
 const STORES = {
   async postgres(connectionString) {
     const { postgresStore } = await import('nestjs-swarm/postgres');
@@ -33,7 +33,7 @@ const STORES = {
 };
 
 /** Returns the worker class and the root module of one node. */
-export async function application({ node, peers, store, location, hasTask, idleMs = 600_000 }) {
+export async function application({ node, peers, store, location, hasTask, idleMs }) {
   class PlainCounter {
     total = 0;
     add() {
@@ -65,7 +65,7 @@ export async function application({ node, peers, store, location, hasTask, idleM
   decorate(WorkingCounter, 'result', ReadOnly());
 
   const Counter = hasTask ? WorkingCounter : PlainCounter;
-  SwarmWorker(store ? { idleMs, idempotency: { ttlMs: 7 * 24 * 3_600_000 } } : {})(Counter);
+  SwarmWorker({ idleMs })(Counter);
 
   class Counters {
     constructor(swarm) {
@@ -88,10 +88,6 @@ export async function application({ node, peers, store, location, hasTask, idleM
     cluster: 'peers-counter',
     discovery: [staticPeers(peers)],
     secret: 'a secret for this benchmark only',
-    callTimeoutMs: 15_000,
-    workerDefaults: store && {
-      retryCalls: true,
-    },
     node,
     store: store && (await STORES[store](location)),
   });

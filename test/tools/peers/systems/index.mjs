@@ -55,7 +55,7 @@ export const GROUPS = [
     name: 'single',
     title: 'One process with SQLite, called over HTTP',
     rows: [
-      row('swarm-sqlite-http', 'nestjs-swarm, SQLite', 'swarm', { nodes: 1, store: 'sqlite', overHttp: true }, 'The change is committed in a local SQLite file, with `synchronous = full`. There is no failover.', '1 node with Express'),
+      row('swarm-sqlite-http', 'nestjs-swarm, SQLite', 'swarm', { nodes: 1, store: 'sqlite', overHttp: true }, 'The change is committed in a local SQLite file, with `synchronous = extra`. There is no failover.', '1 node with Express'),
       row('workerd-http', 'workerd (Durable Objects)', 'workerd', {}, `The change is committed in the object's local SQLite file. There is no failover. Cloudflare's hosted service is a different system.`, '1 workerd process'),
     ],
   },
