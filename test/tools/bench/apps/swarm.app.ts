@@ -5,6 +5,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { Injectable, Module, type OnModuleInit } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import {
+  ring,
   staticPeers,
   SwarmCluster,
   SwarmError,
@@ -79,6 +80,8 @@ class MeterFromStart implements OnModuleInit {
         hosting: process.env['HOSTING'] !== 'false',
         ...(address !== undefined && { host: address, port: PORT }),
       },
+      // Without a store, a node that others can reach starts only with a choice for partitions.
+      ...(address !== undefined && { strategy: ring() }),
       ...(secret !== undefined && { secret }),
       ...(peers !== undefined && { discovery: [staticPeers(peers.split(','))] }),
       store,

@@ -6,6 +6,7 @@ import { MessagePattern } from '@nestjs/microservices';
 import {
   DurableTask,
   ReadOnly,
+  ring,
   staticPeers,
   SwarmModule,
   SwarmRegistry,
@@ -89,6 +90,8 @@ export async function application({ node, peers, store, location, hasTask, idleM
     discovery: [staticPeers(peers)],
     secret: 'a secret for this benchmark only',
     node,
+    // Without a store, a node starts only with a choice for partitions.
+    strategy: store ? undefined : ring(),
     store: store && (await STORES[store](location)),
   });
   class Root {}
