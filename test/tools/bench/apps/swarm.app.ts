@@ -109,6 +109,8 @@ let load: SteadyLoad | undefined;
 
 /** Much longer than a failover takes. */
 const REACH_MS = 60_000;
+/** How a call fails if its node crashes: without state, and with state. */
+const CRASH_ERRORS = new Set(['ERR_SWARM_NODE_UNAVAILABLE', 'ERR_SWARM_CALL_INTERRUPTED']);
 
 /** Calls a worker, and retries if its node crashed during the call. */
 async function reach(name: string): Promise<void> {
@@ -117,7 +119,7 @@ async function reach(name: string): Promise<void> {
       await registry.call(name, 'add', { add: 1 }, { timeoutMs: REACH_MS });
       return;
     } catch (error) {
-      if (!(error instanceof SwarmError) || error.code !== 'ERR_SWARM_NODE_UNAVAILABLE') throw error;
+      if (!(error instanceof SwarmError) || !CRASH_ERRORS.has(error.code)) throw error;
     }
   }
 }

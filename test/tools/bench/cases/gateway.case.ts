@@ -18,7 +18,6 @@ interface Processes {
 export const gatewayCase: BenchCase = {
   id: 'gateway',
   title: "a gateway's memory and CPU time, with the worker in another process",
-  isLong: true,
   run: async (bench) => {
     const started: BenchProcess[] = [];
     const start = async (app: string, env: Record<string, string>): Promise<BenchProcess> => {

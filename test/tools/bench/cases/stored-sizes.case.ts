@@ -14,7 +14,6 @@ const IN_FLIGHT = 64;
 export const storedSizesCase: BenchCase = {
   id: 'stored-sizes',
   title: 'sizes of stored workers',
-  isLong: true,
   run: async (bench) => {
     const server = await DatabaseServer.postgres();
     try {

@@ -31,19 +31,22 @@ function headline({ before, rows }: Results): string[] {
 }
 
 function allFigures({ before, repeats, rows }: Results): string[] {
-  const versions = Object.entries(before.versions).map(([name, version]) => `${name} ${version}`);
+  const { cpu, cores, versions } = before;
   return [
-    `The following figures are medians of ${repeats} samples, from \`npm run bench\` on ${before.cpu} with ${before.cores} cores` +
-      ` (${versions.join(', ')}). All processes share those cores and connect over loopback, so the ratios matter more than the absolute numbers. Each ratio compares samples that alternated with the baseline's.`,
+    `These are medians of ${repeats} samples from \`npm run bench\`, with nestjs-swarm ${versions['nestjs-swarm']} and Node.js ${versions['node']}, on ${cores} cores (${cpu}).` +
+      " Each ratio compares samples that alternated with the baseline's.",
     '',
     '### Calls',
     '',
-    'The table shows calls per second to one worker without state on another node, which echoes the message. The bare echo uses `node:net`, and parses objects as JSON:',
+    "These are calls per second to a worker without state on another node, which echoes the message. No link is encrypted. The bare echo uses `node:net`. Nest's TCP transport and Moleculer send a string instead of a Buffer.",
     '',
     ...callTable(rows),
     '',
-    "Nest's TCP transport and Moleculer use JSON, which has no binary type, so they send a string of the same length instead of a Buffer.",
-    `A worker on the caller's own node handles ${rate(measured(rows, 'calls', 'call a worker here, 64 in flight'))} calls per second, with 64 in flight.`,
+    '### Stores',
+    '',
+    "These are calls per second to 64 workers with 200 B of state. In parentheses is their ratio to one bare statement per call. A read [waits for one query](guarantees.md#linearizable-calls), which concurrent calls share. An empty cell isn't measured.",
+    '',
+    ...storeTable(rows),
     ...SECTIONS.flatMap(({ heading, introduction, figures }) =>
       ['', `### ${heading}`, '', introduction, ''].concat(tableOf(figures, rows)),
     ),
@@ -53,12 +56,10 @@ function allFigures({ before, repeats, rows }: Results): string[] {
 function tableOf(figures: readonly Figure[], rows: readonly Row[]): string[] {
   const lines = figures.map(({ case: id, title, label, baseline }) => {
     const { summary, unit, ratio } = measured(rows, id, title);
-    const range = `${rounded(summary.min)}–${rounded(summary.max)}`;
-    if (baseline === undefined || !ratio) return `| ${label} | ${figure(summary.median, unit)} | ${range} |`;
-    const [median, min, max] = [ratio.median, ratio.min, ratio.max].map((value) => value.toFixed(2));
-    return `| ${label} | ${figure(summary.median, unit)} (${median}× ${baseline}) | ${range} (${min}–${max}×) |`;
+    const beside = baseline !== undefined && ratio ? ` (${times(ratio)} ${baseline})` : '';
+    return `| ${label} | ${figure(summary.median, unit)}${beside} |`;
   });
-  return ['| Measurement | Median | Range |', '| --- | --- | --- |', ...lines];
+  return ['| Measurement | Median |', '| --- | --- |', ...lines];
 }
 
 function measured(rows: readonly Row[], id: string, title: string): Row & { summary: Summary } {
@@ -95,7 +96,7 @@ function callTable(rows: readonly Row[]): string[] {
         if (!own?.summary) continue;
         const peers = ['@nestjs/microservices TCP', 'Moleculer TCP'].map((peer) => of(`${peer}, ${kind}`));
         const message = `${kind === 'object' ? 'Object' : 'Buffer'}, ${size}`;
-        const share = own.ratio ? own.ratio.median.toFixed(2) : '';
+        const share = own.ratio ? times(own.ratio) : '';
         const echo = of(kind === 'object' ? 'JSON echo' : 'bare node:net echo');
         const cells = [message, width, rate(echo), rate(own), share, ...peers.map(rate)];
         table.push(`| ${cells.join(' | ')} |`);
@@ -105,12 +106,38 @@ function callTable(rows: readonly Row[]): string[] {
   return table;
 }
 
+function storeTable(rows: readonly Row[]): string[] {
+  const cell = (database: string, width: number, what: string): string => {
+    // The rows of the `postgres` case don't name their database.
+    const prefixes = [`${database}, `, ...(database === 'PostgreSQL' ? [''] : [])];
+    const row = rows.find(({ title }) =>
+      prefixes.some((prefix) => title === `${prefix}${width} in flight: calls that change ${what}`),
+    );
+    return row?.ratio ? `${rate(row)} (${times(row.ratio)})` : '';
+  };
+  return [
+    '| Database | Writes, 1 in flight | Writes, 64 | Reads, 1 | Reads, 64 |',
+    '| --- | --- | --- | --- | --- |',
+    ...['PostgreSQL', 'MySQL', 'MariaDB', 'MongoDB', 'Redis', 'SQLite'].map((database) => {
+      const cells = ['workers', 'nothing'].flatMap((what) =>
+        [1, 64].map((width) => cell(database, width, what)),
+      );
+      return `| ${[database, ...cells].join(' | ')} |`;
+    }),
+  ];
+}
+
+function times({ median }: Summary): string {
+  return `${Number(median.toPrecision(2))}×`;
+}
+
 function rate(row: Row | undefined): string {
   return row?.summary ? rounded(row.summary.median) : '';
 }
 
 function figure(value: number, unit: Row['unit']): string {
   if (unit === '/s') return `${rounded(value)}/s`;
+  if (unit === 'B' && value >= 1e6) return `${rounded(value / 1e6)} MB`;
   if (unit === 'calls' || unit === 'names') return rounded(value);
   return `${rounded(value)} ${unit}`;
 }

@@ -20,7 +20,7 @@ export function headlinesOf({ node, machine, groups }) {
   const ratio = (ours, theirs, inFlight = 64) => ratioOf(groups, ours, theirs, inFlight);
   return [
     `**${figure(medians[64].callsPerS)} calls per second** on three nodes, with 64 in flight, each committed to PostgreSQL with its idempotency key (\`npm run bench:peers\`, version ${version.split(' ').at(-1)}).`,
-    `**${ratio('swarm-keyed', 'postgres-update')} the rate of one SQL statement** that does the same without actors, and ${ratio('swarm-keyed', 'postgres-update', 1)} with one call in flight.`,
+    `**${ratio('swarm-keyed', 'postgres-update')} the rate of one SQL statement** that does the same without actors. It's ${ratio('swarm-keyed', 'postgres-update', 1)} with one call in flight, and ${ratio('swarm-wakes', 'postgres-update')} if each call wakes a sleeping worker.`,
     `**${ratio('swarm-keyed-http', 'restate-http')} the rate of Restate,** with both behind HTTP. Without a key, it's ${ratio('swarm-postgres', 'rivet')} that of Rivet, if Rivet is forced to save each call, which isn't its default.`,
     `For these rates, all processes shared ${machine.cores} cores (${machine.cpu}), on Node.js ${node}. See [all figures and the method](docs/reference/performance.md).`,
   ];

@@ -15,9 +15,8 @@ export function writeReport(results, page, summary = []) {
     writeFileSync(join(dirname(page), chart), chartOf(group, inFlight));
     return [
       `### ${group.title}`,
-      `![A bar chart of the calls per second in the following table.](${chart})`,
+      `![A bar chart of the following table.](${chart})`,
       tableOf(group, inFlight),
-      'Each system guarantees the following at its reply:',
       guaranteesOf(group),
     ];
   });
@@ -39,30 +38,21 @@ export function writeSection(page, paragraphs) {
 
 function methodOf({ node, machine, method, groups }) {
   const versions = new Set(groups.flatMap(({ rows }) => rows.map(({ version }) => version)));
-  const rising = groups.flatMap(({ title, rows }) =>
-    rows.filter(({ warmUp }) => !warmUp.isLevel).map((row) => `${row.title} (${title})`),
-  );
   return [
     `Measured with \`npm run bench:peers\` on ${machine.cpu} with ${machine.cores} cores and Node.js ${node}.`,
     `Each call adds 1 to one of ${method.keys} counters, and every reply is checked.`,
-    'nestjs-swarm has a `secret` in every row, and with a store, the worker options and the pool of the [production module](../start/production.md).',
-    `Each figure is the median of ${method.repeats} samples of ${method.seconds} s.`,
-    `Each system was warmed up until its rate was level, for at most ${method.warmUpSeconds} s.`,
-    ...(rising.length > 0 ? [`These rates weren't level by then: ${rising.join('; ')}.`] : []),
-    'The caller, the servers, and the database share the cores and connect over loopback.',
+    'nestjs-swarm has its default options, a `secret`, and without a store, `ring()`.',
+    `Each figure is the median of ${method.repeats} samples of ${method.seconds} s, after a warm-up until the rate was level.`,
+    `A † marks a rate that wasn't level after ${method.warmUpSeconds} s.`,
+    'The list below each table says what has been saved at the reply.',
     `Versions: ${[...versions].join(', ')}.`,
   ].join('\n');
 }
 
 function tableOf({ rows }, inFlight) {
-  const head = [
-    'System',
-    ...inFlight.map((count) => `Calls/s, ${count} in flight (p99)`),
-
-    'Setup',
-  ];
-  const body = rows.map(({ title, medians, setup }) => [
-    title,
+  const head = ['System', ...inFlight.map((count) => `Calls/s, ${count} in flight (p99)`), 'Setup'];
+  const body = rows.map(({ title, warmUp, medians, setup }) => [
+    warmUp.isLevel ? title : `${title} †`,
     ...inFlight.map((count) => `${figure(medians[count].callsPerS)} (${figure(medians[count].p99Ms)} ms)`),
     setup,
   ]);
