@@ -42,11 +42,15 @@ it('tells every node which worker threw an uncaught exception, using one process
 /** Removes the test runner's listeners, so that an uncaught exception would end the process. */
 function withoutHandlers(): void {
   const handlers = process.listeners('uncaughtException');
+  const monitors = process.listeners('uncaughtExceptionMonitor');
   const { exitCode } = process;
   process.removeAllListeners('uncaughtException');
   stops.push(() => {
     process.removeAllListeners('uncaughtException');
     for (const handler of handlers) process.on('uncaughtException', handler);
+    // The rethrow removes the monitor, which a node of an earlier spec in this process may still hold.
+    process.removeAllListeners('uncaughtExceptionMonitor');
+    for (const monitor of monitors) process.on('uncaughtExceptionMonitor', monitor);
     process.exitCode = exitCode;
     vi.restoreAllMocks();
   });
