@@ -5,7 +5,8 @@ import { FailureDetector } from '../../../../lib/kernel/cluster/failure-detector
 import type { Phase, ScaleResult } from './scale-result.js';
 import { studyRollingStart, studyStart } from './scale-study.js';
 
-const SIZES = [5, 10, 20];
+/** In a smaller cluster, many acknowledgments share a frame, so its cost per peer is no baseline. */
+const SIZES = [10, 20, 40];
 /** Maximum growth in a node's per-peer cost when the cluster is four times as large. */
 const GROWTH = 1.25;
 
@@ -29,7 +30,7 @@ function growth(results: readonly ScaleResult[], figure: (result: ScaleResult) =
   return figure(results.at(-1)!) / figure(results[0]!);
 }
 
-describe('clusters of 5, 10, and 20 nodes with 10 names per node', () => {
+describe('clusters of 10, 20, and 40 nodes with 10 names per node', () => {
   let results: ScaleResult[] = [];
 
   beforeAll(async () => {
