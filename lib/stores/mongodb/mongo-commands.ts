@@ -76,6 +76,8 @@ interface Db {
 const OPTIONS = {
   readPreference: 'primary',
   raw: false,
+  // The driver's default, `{}`, inherits keys such as `constructor`, so it would leave an array with that name undecoded.
+  fieldsAsRaw: Object.create(null) as Document,
   useBigInt64: false,
   promoteLongs: true,
   promoteValues: true,

@@ -181,6 +181,7 @@ describe('a replica set', () => {
         { $ref: 'users', $id: 1, extra: 2 },
         { $numberLong: '1' },
         { _bsontype: 'ObjectId' },
+        { constructor: [{ team: 'Ferrari' }], valueOf: [[{ a: 1 }]] },
         { toBSON: 1, toJSON: 2, _id: [1], '': { '': 1 }, 'a.b': 1, '.': 2 },
         { z: 1, a: 2, 1: 3 },
         [2 ** 31, -(2 ** 31) - 1, 2 ** 53 - 1, 2 ** 63, 1e308, 5e-324],
