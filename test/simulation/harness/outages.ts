@@ -51,11 +51,17 @@ export function dependentWorkers(
     const { activations, key } = app;
     /** The handoff state of instances that have run `begin` but not `stay`. */
     const packed = new WeakMap<object, unknown>();
+    /** Each name's latest instance. After a failed move, the same activation can continue in a new one. */
+    const latest = new Map<string, { instance: object; context: { readonly fence: number } }>();
     const parity = Number(key.slice(key.lastIndexOf(':') + 1)) % 2;
     const isDown = ({ from, until, where }: Outage): boolean =>
       now() >= from && now() < until && (where ?? parity) === parity;
     return changedCounter(app, (counter) => ({
       async start(instance, context, args) {
+        const previous = latest.get(context.name);
+        if (previous?.context.fence === context.fence && packed.has(previous.instance))
+          packed.set(instance, packed.get(previous.instance));
+        latest.set(context.name, { instance, context });
         const outage = outages.find(isDown);
         if (outage?.start === 'hangs') await new Promise(() => undefined);
         if (outage) throw new Error('connect ECONNREFUSED');
