@@ -5,7 +5,7 @@ import { FailureDetector } from '../../../../lib/kernel/cluster/failure-detector
 import type { Phase, ScaleResult } from './scale-result.js';
 import { studyRollingStart, studyStart } from './scale-study.js';
 
-/** In a smaller cluster, many acknowledgments share a frame, so its cost per peer is no baseline. */
+/** Log batches per name and peer level off near two. Five nodes send about one, so they are no baseline. */
 const SIZES = [10, 20, 40];
 /** Maximum growth in a node's per-peer cost when the cluster is four times as large. */
 const GROWTH = 1.25;
