@@ -108,11 +108,9 @@ function callTable(rows: readonly Row[]): string[] {
 
 function storeTable(rows: readonly Row[]): string[] {
   const cell = (database: string, width: number, what: string): string => {
-    // The rows of the `postgres` case don't name their database.
-    const prefixes = [`${database}, `, ...(database === 'PostgreSQL' ? [''] : [])];
-    const row = rows.find(({ title }) =>
-      prefixes.some((prefix) => title === `${prefix}${width} in flight: calls that change ${what}`),
-    );
+    // PostgreSQL's writes come from the `postgres` case, whose rows don't name their database.
+    const prefix = database === 'PostgreSQL' && what === 'workers' ? '' : `${database}, `;
+    const row = rows.find(({ title }) => title === `${prefix}${width} in flight: calls that change ${what}`);
     return row?.ratio ? `${rate(row)} (${times(row.ratio)})` : '';
   };
   return [
