@@ -38,7 +38,7 @@ export const SECTIONS: readonly Section[] = [
   {
     heading: 'Encryption',
     introduction:
-      'With a [`secret`](../operate/security.md#secret), nodes encrypt every write. These are the same calls, with a Buffer.',
+      'With a [`secret`](../operate/security.md#secret), nodes encrypt every write. These are the [echo calls](#calls) with a Buffer.',
     figures: [
       ['1 in flight', '50 B'],
       ['64 in flight', '50 B'],
@@ -118,7 +118,7 @@ export const SECTIONS: readonly Section[] = [
       of(
         'join',
         'all workers where they belong, after the node was seen up',
-        'A fourth node joins 10,000 workers, at 10,000 calls per second',
+        'Rebalancing when a fourth node joins (10,000 workers, 10,000 calls per second)',
       ),
       of('join', 'longest pause of a name', 'The slowest call during that join'),
       of('join', 'longest pause of a name without a join', 'The slowest call in the second before it'),
