@@ -19,7 +19,7 @@ export interface RestartingActivation extends ActivationInternals {
   /** Aborts the instance's signal, and runs its `die` hook. */
   stopInstance(reason: DieReason): Promise<void>;
   /** Runs the constructor, hands the state over, and runs `onWorkerStart`, and then the hook for a failed move's state. */
-  startNextInstance(movedState: Uint8Array | undefined): Promise<void>;
+  startNextInstance(movedState: Uint8Array | undefined, hook: 'end' | 'stay'): Promise<void>;
   restartEnded(): void;
 }
 
@@ -66,15 +66,11 @@ export class InstanceRestart {
 
   private async run(): Promise<void> {
     const { owner, failedMove } = this;
-    const { runtime, services } = owner.hosted.parts;
     // The earlier messages' changes must not wait for the hooks, or be saved with a part of theirs.
     owner.fields?.saveChanges();
     await owner.stopInstance(failedMove ? 'moved' : 'failed');
     try {
-      const late = `it didn't start within ${services.startTimeoutMs} ms`;
-      await withTimeout(runtime, services.startTimeoutMs, late, () =>
-        owner.startNextInstance(failedMove?.state),
-      );
+      await this.startInstance();
       this.phase = 'due';
     } catch (error) {
       this.phase = 'failed';
@@ -88,5 +84,30 @@ export class InstanceRestart {
       else fail();
     }
     owner.restartEnded();
+  }
+
+  /**
+   * A failed move's state goes to `end`, because `stay` may only undo `begin`, and restore nothing. But `end` can be what
+   * has failed the move. Then `stay` gets the state, in an instance that a late `end` can't change.
+   */
+  private async startInstance(): Promise<void> {
+    const { owner } = this;
+    const { definition, parts } = owner.hosted;
+    const { startTimeoutMs } = parts.services;
+    const state = this.failedMove?.state;
+    const start = (hook: 'end' | 'stay'): Promise<void> =>
+      withTimeout(parts.runtime, startTimeoutMs, `it didn't start within ${startTimeoutMs} ms`, () =>
+        owner.startNextInstance(state, hook),
+      );
+    if (!state || !definition.stay) return start('end');
+    try {
+      if (definition.end) return await start('end');
+    } catch (error) {
+      if (!owner.instance || owner.isEnded) throw error;
+      owner.lateFailure('end', error);
+      owner.fields?.discardAfterMove();
+      await owner.stopInstance('moved');
+    }
+    return start('stay');
   }
 }

@@ -31,8 +31,8 @@ interface HandoffMethod {
  *   passed to `resume`. If `begin` passed state and this hook is missing, the move fails.
  * - `'stay'` runs on the old node if `begin` returned `resume(state)` but the move failed, or was postponed
  *   because the state is large. It receives that state before the next message. Use it to reacquire whatever
- *   `begin` released. If the worker has used a `signal`, the hook runs in a new instance, so it must also restore
- *   whatever `end` does. Without a `stay` hook, that instance runs `end`.
+ *   `begin` released. If the worker has used a `signal`, it continues in a new instance, which runs `end`, as
+ *   after a successful move. Only if that fails does another new instance run `stay`.
  * - `'conflict'` runs between two messages on the winning (older) activation, after a pause or a partition let a
  *   worker run on two nodes. It receives the state from the loser's `begin` hook, or the loser's state fields
  *   if the class has no such hook. Merge that state into your own. The loser stops regardless of the outcome.

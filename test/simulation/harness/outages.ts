@@ -5,6 +5,7 @@ import { readDecision } from '../../../lib/kernel/workers/api/handoff-decision.j
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { changedCounter } from './changed-counter.js';
 import type { SimulatedApp } from './simulated-swarm.js';
+import type { SimulatedWorker } from './simulated-worker.js';
 
 /** When an outage happens and which nodes it affects. */
 interface Outage {
@@ -51,17 +52,11 @@ export function dependentWorkers(
     const { activations, key } = app;
     /** The handoff state of instances that have run `begin` but not `stay`. */
     const packed = new WeakMap<object, unknown>();
-    /** Each name's latest instance. After a failed move, the same activation can continue in a new one. */
-    const latest = new Map<string, { instance: object; context: { readonly fence: number } }>();
     const parity = Number(key.slice(key.lastIndexOf(':') + 1)) % 2;
     const isDown = ({ from, until, where }: Outage): boolean =>
       now() >= from && now() < until && (where ?? parity) === parity;
     return changedCounter(app, (counter) => ({
       async start(instance, context, args) {
-        const previous = latest.get(context.name);
-        if (previous?.context.fence === context.fence && packed.has(previous.instance))
-          packed.set(instance, packed.get(previous.instance));
-        latest.set(context.name, { instance, context });
         const outage = outages.find(isDown);
         if (outage?.start === 'hangs') await new Promise(() => undefined);
         if (outage) throw new Error('connect ECONNREFUSED');
@@ -74,11 +69,14 @@ export function dependentWorkers(
         return decision;
       },
       stay(instance, state) {
+        // A new instance gets the state here only if `end` has failed. This worker's `end` needs no database.
+        if (!packed.has(instance) && activations.failingEnds.has((instance as SimulatedWorker).name))
+          return counter.stay!(instance, state);
         if (state !== packed.get(instance))
           activations.violations.push(
             `P5: a worker on ${key} gets ${String(state)} back and had given ${String(packed.get(instance))}`,
           );
-        packed.delete(instance);
+        return void packed.delete(instance);
       },
       handler(pattern) {
         const handler = counter.handler(pattern);

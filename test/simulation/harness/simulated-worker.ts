@@ -258,7 +258,7 @@ export class Activations {
   }
 }
 
-class SimulatedWorker {
+export class SimulatedWorker {
   name = '';
   total = 0;
   plan: StartPlan = {};

@@ -2,6 +2,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { ignore, resume, type WorkerContext } from '../../../lib/index.js';
+import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import type { WorkerDefinition } from '../../../lib/kernel/workers/api/worker-definition.interface.js';
 import { isPending } from '../../support/is-pending.js';
 import { workerType } from '../../unit/kernel/assembly/support/kernel-swarm.js';
@@ -51,24 +52,50 @@ describe.each(KINDS)('a %s worker', (_, kind) => {
     expect(await call('read')).toEqual(['first', 'aborted']);
   });
 
-  it.each(['stay', 'end'] as const)('continues in a new instance with %s if its move fails', async (hook) => {
-    const given: unknown[] = [];
-    const hooksOfMove = {
-      begin: () => resume('data'),
-      end: () => undefined,
-      [hook]: (instance: object, state: unknown) => void given.push([(instance as Notebook).notes[1], state]),
-    };
-    const { swarm, hooks, instances, outage, failMove, until, call } = await start({
+  it.each(['without', 'with'])(
+    'continues in a new instance with end if its move fails, %s stay',
+    async (how) => {
+      const given: unknown[] = [];
+      const hooksOfMove = {
+        begin: () => resume('data'),
+        end: (instance: object, state: unknown) => void given.push([(instance as Notebook).notes[1], state]),
+        ...(how === 'with' && { stay: () => void given.push('stay') }),
+      };
+      const { swarm, hooks, instances, outage, failMove, until, call } = await start({
+        ...kind,
+        ...hooksOfMove,
+      });
+      const { stopped } = await failMove();
+      await until(() => given.length > 0);
+      expect([hooks, given]).toEqual([['start', 'die moved', 'start'], [['aborted', 'data']]]);
+      expect(instances.map(({ worker }) => worker.signal.aborted)).toEqual([true, false]);
+      outage.isDown = () => false;
+      await swarm.settle(stopped);
+      expect(await call('read')).toEqual(['first', ...instances.slice(1).map(() => 'aborted')]);
+    },
+  );
+
+  it.each(['throws', 'hangs'])('gives its data to stay in another instance if end %s', async (failure) => {
+    const late = promiseWithResolvers<void>();
+    const { swarm, host, until, hooks, instances } = await start({
       ...kind,
-      ...hooksOfMove,
+      begin: () => resume('data'),
+      async end(instance) {
+        if (failure === 'throws') throw new Error('connect ECONNREFUSED');
+        await late.promise;
+        (instance as Notebook).notes.push('late');
+      },
+      stay(instance, state) {
+        hooks.push('stay');
+        (instance as Notebook).notes.push(state);
+      },
     });
-    const { stopped } = await failMove();
-    await until(() => given.length > 0);
-    expect([hooks, given]).toEqual([['start', 'die moved', 'start'], [['aborted', 'data']]]);
-    expect(instances.map(({ worker }) => worker.signal.aborted)).toEqual([true, false]);
-    outage.isDown = () => false;
-    await swarm.settle(stopped);
-    expect(await call('read')).toEqual(['first', ...instances.slice(1).map(() => 'aborted')]);
+    void swarm.stop(host);
+    await until(() => hooks.includes('stay'));
+    late.resolve();
+    await swarm.advance(0);
+    const { notes } = instances.findLast(({ worker }) => worker.node === host.kernel.self.id)!.notebook;
+    expect(notes.filter((note) => note !== 'aborted')).toEqual(['first', 'data']);
   });
 
   it('keeps its data if no instance can start on either node for a while', async () => {
