@@ -7,10 +7,11 @@ import type { NodeId } from './node-info.js';
 export const NAME_TAKEN = 'the store has a different registration with the same name';
 export const UNREADABLE = "this node's code can't read its state";
 export const SHOULD_SLEEP = 'the target is short of memory';
+export const UNREGISTERED = 'it was unregistered';
 export const OUT_OF_MEMORY = 'is out of memory';
 
 export type Refusal =
-  | { readonly kind: 'name-taken' | 'should-sleep' | 'out-of-memory' }
+  | { readonly kind: 'name-taken' | 'unregistered' | 'should-sleep' | 'out-of-memory' }
   | {
       readonly kind: 'unreadable';
       /** The state's version, if this node has refused it as too new. Otherwise, 0. */
@@ -26,6 +27,7 @@ export function decodeRefusal(
 ): Refusal | undefined {
   if (outcome === 'refused') return reason === SHOULD_SLEEP ? { kind: 'should-sleep' } : undefined;
   if (reason.endsWith(NAME_TAKEN)) return { kind: 'name-taken' };
+  if (reason === `"${name}" failed to start: ${UNREGISTERED}`) return { kind: 'unregistered' };
   if (isOutOfMemory(reason, name, target)) return { kind: 'out-of-memory' };
   return reason.startsWith(UNREADABLE) ? { kind: 'unreadable', version: 0 } : undefined;
 }

@@ -182,6 +182,15 @@ export class Supervisor {
   }
 
   /**
+   * Ends a row whose move's target has found the worker deleted. A wake's row has a registration of its own, for which
+   * no tombstone will ever arrive. It gets none here either, because a waiting message may create the worker with it.
+   */
+  foundUnregistered(row: Row): void {
+    if (row.isSuspended) this.leaveAsleep(row);
+    else this.stops.registrationGone(row);
+  }
+
+  /**
    * Gives up a wake. The worker's callers wake it again.
    *
    * @param why is set if every node has refused the worker. Otherwise, its row is left over from a wake through `ref()`.

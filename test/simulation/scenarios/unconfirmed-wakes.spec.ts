@@ -56,30 +56,35 @@ it("keeps the stored state if such a registration outlives the real one's node",
   expect(await call('read')).toEqual(['first']);
 });
 
-it("doesn't create a worker that was deleted while a partitioned node kept such a registration", async () => {
-  const { swarm, host, successor, third, call, until } = await startNotebook({
-    isStored: true,
-    idleMs: 1_500,
-  });
-  await until(() => !swarm.visibleRow(third, NAME));
-  const release = swarm.database.stall(host.key);
-  const woken = host.kernel.call(NAME, WAKE);
-  await until(() => swarm.visibleRow(third, NAME) !== undefined);
+it.each([0, 100, 500, 900])(
+  'ends such a registration of a deleted worker after a partition that began %i ms into the wake',
+  async (ms) => {
+    const { swarm, host, successor, third, call, until } = await startNotebook({
+      isStored: true,
+      idleMs: 1_500,
+    });
+    await until(() => !swarm.visibleRow(third, NAME));
+    const release = swarm.database.stall(host.key);
+    const woken = host.kernel.call(NAME, WAKE);
+    await until(() => swarm.visibleRow(third, NAME) !== undefined);
+    await swarm.advance(ms);
 
-  for (const { key } of [host, successor]) swarm.network.cut(third.key, key);
-  swarm.database.unreachable.add(third.key);
-  release();
-  expect(await swarm.settle(woken)).toEqual(['first']);
-  await swarm.advance(6_000);
-  expect(swarm.visibleRow(third, NAME)?.node).toBe(third.kernel.self.id);
-  expect(await swarm.settle(host.kernel.unregister(NAME))).toBe(true);
+    for (const { key } of [host, successor]) swarm.network.cut(third.key, key);
+    swarm.database.unreachable.add(third.key);
+    release();
+    expect(await swarm.settle(woken)).toEqual(['first']);
+    await swarm.advance(6_000);
+    expect(swarm.visibleRow(third, NAME)?.node).toBe(third.kernel.self.id);
+    expect(await swarm.settle(host.kernel.unregister(NAME))).toBe(true);
 
-  swarm.network.heal();
-  swarm.database.unreachable.clear();
-  await swarm.advance(60_000);
-  expect(swarm.database.table.has(NAME)).toBe(false);
-  expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
-});
+    swarm.network.heal();
+    swarm.database.unreachable.clear();
+    await swarm.advance(60_000);
+    expect(swarm.database.table.has(NAME)).toBe(false);
+    expect(swarm.nodes.flatMap((node) => partsOf(node).index.rowsOf(NAME))).toEqual([]);
+    expect(await call('read')).toBe('ERR_SWARM_WORKER_NOT_FOUND');
+  },
+);
 
 it.each([0, 1, 2, 3, 5, 8, 13])(
   'creates a new worker for a call whose host crashed before the insert, with seed %i',

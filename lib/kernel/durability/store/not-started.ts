@@ -1,7 +1,7 @@
 // The results of a start for which the store has shown that the worker shouldn't run. They're normal, and become errors
 // only if someone has to be told.
 import { WorkerStartError } from '../../../common/errors/index.js';
-import { NAME_TAKEN } from '../../../protocol/refusals.js';
+import { NAME_TAKEN, UNREGISTERED } from '../../../protocol/refusals.js';
 import type { StoredWorker } from '../../../stores/index.js';
 import type { Claimed } from './stored-names.js';
 
@@ -30,7 +30,7 @@ export class UnregisteredError extends WorkerStartError {}
 
 export function notStartedError(name: string, { kind }: NotStarted): WorkerStartError {
   if (kind === 'other-registration') return new StoredNameError(name, NAME_TAKEN);
-  if (kind === 'unregistered') return new UnregisteredError(name, 'it was unregistered');
+  if (kind === 'unregistered') return new UnregisteredError(name, UNREGISTERED);
   if (kind === 'taken') return new WorkerStartError(name, 'it is running in a second cluster');
   if (kind === 'delayed') return new WorkerStartError(name, 'it has crashed a process');
   return new WorkerStartError(name, 'its node is short of memory');
