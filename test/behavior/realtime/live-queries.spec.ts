@@ -200,8 +200,14 @@ it("doesn't make a write wait for a query that is waiting for I/O", async () => 
 describe.each(['plain', 'guarded'] as const)('many %s queries', (query) => {
   const QUERIES = 150;
 
-  /** Subscribes with distinct payloads, and then replaces the clock with one on which each evaluation takes 1 ms. */
+  /**
+   * Subscribes with distinct payloads. From then on, each evaluation takes 1 ms. Until then, the clock stands still,
+   * because a node that has seen slow ticks makes its slices longer.
+   */
   async function subscribed() {
+    const startedAt = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(startedAt);
+    onTestFinished(() => clock.mockRestore());
     const { bank } = await start({ store: memoryStore() });
     const views: Array<ReturnType<typeof watch>> = [];
     // In two groups, because the requests must fit in the mailbox.
@@ -211,9 +217,7 @@ describe.each(['plain', 'guarded'] as const)('many %s queries', (query) => {
       await eventually(() => expect(views.every(({ items }) => items.length > 0)).toBe(true));
     }
     evaluations = 0;
-    const startedAt = performance.now();
-    const clock = vi.spyOn(performance, 'now').mockImplementation(() => startedAt + evaluations);
-    onTestFinished(() => clock.mockRestore());
+    clock.mockImplementation(() => startedAt + evaluations);
     const allShow = (to: number) =>
       eventually(() => expect(views.map(({ items }) => items.at(-1))).toEqual(views.map(() => to)));
     return { bank, allShow };
