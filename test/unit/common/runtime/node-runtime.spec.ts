@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeRuntime } from '../../../../lib/common/runtime/node-runtime.js';
 import { MAX_TIMER_MS } from '../../../../lib/common/runtime/runtime.interface.js';
 
@@ -201,4 +201,11 @@ describe('NodeRuntime under fake timers', () => {
     await new Promise<void>((resolve) => runtime.after(4, resolve));
     expect(ran).toEqual(['deferred']);
   });
+});
+
+it.each([-5, 2 ** 40])("doesn't make Node.js warn about a delay of %d ms", (ms) => {
+  const warn = vi.spyOn(process, 'emitWarning');
+  onTestFinished(() => warn.mockRestore());
+  new NodeRuntime().after(ms, () => undefined).cancel();
+  expect(warn).not.toHaveBeenCalled();
 });
