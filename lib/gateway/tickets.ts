@@ -7,6 +7,7 @@ import type { PayloadCodec } from '../common/payload/payload.interface.js';
 import type { ClientIdentity } from '../nest/services/client-access.js';
 import type { Permit } from './permit.js';
 import type { TicketCipher } from './ticket-cipher.js';
+import { unpooled } from '../common/payload/state-bytes.js';
 
 /** The room that a frame needs besides its ticket. */
 const FRAME_OVERHEAD_BYTES = 128;
@@ -76,7 +77,7 @@ export class Tickets {
     if (expiresAt <= now || issuedAt > now + MAX_SKEW_MS) return undefined;
     return {
       permit: this.codec.decode(permit) as Permit,
-      identity: { caller, context },
+      identity: { caller: unpooled(caller), context: context && unpooled(context) },
       expiresAt: expiresAt - Math.max(0, issuedAt - now),
       stamp,
       issuer,

@@ -27,3 +27,8 @@ export function areSameBytes(one: StateBytes, other: StateBytes): boolean {
   if (typeof one === 'string' || typeof other === 'string') return false;
   return Buffer.compare(one, other) === 0;
 }
+
+/** Returns bytes that are safe to keep. A small buffer is usually a view, which keeps a whole block of Node's pool alive. */
+export function unpooled(bytes: Uint8Array): Uint8Array {
+  return bytes.length < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes;
+}

@@ -402,14 +402,11 @@ export class Registrar {
   }
 
   private startHereAsync(request: StartRequest, deadline: number): Promise<Row | 'elsewhere'> {
-    // Copy the arguments, because the row retains them. The encoded bytes are a view into a large shared
-    // buffer, which couldn't be freed otherwise.
-    const args = request.args && new Uint8Array(request.args);
     return new Promise((resolve, reject) => {
       // If this node is shutting down, retry on another node.
       const failed = (error: unknown): void =>
         error instanceof ShuttingDownError ? resolve('elsewhere') : reject(error as Error);
-      this.startHere({ ...request, args }, deadline, undefined, resolve, failed);
+      this.startHere(request, deadline, undefined, resolve, failed);
     });
   }
 

@@ -1,6 +1,6 @@
 // One caller of `ref.live()` or `ref.feed()`: what it has seen, and whether it needs a new snapshot.
 import { type SwarmError, WorkerNotFoundError } from '../../common/errors/index.js';
-import { areSameBytes } from '../../common/payload/state-bytes.js';
+import { areSameBytes, unpooled } from '../../common/payload/state-bytes.js';
 import { weightOf, WINDOW_WEIGHT } from '../../protocol/stream-window.js';
 import type { WorkerStarter } from '../messaging/outgoing-call.js';
 import type { SharedItem } from './shared-item.js';
@@ -136,7 +136,7 @@ export class Subscriber implements StreamHandle {
     const { body } = item;
     if (this.isLive) {
       if (this.last && areSameBytes(this.last, body)) return;
-      this.last = body;
+      this.last = unpooled(body);
     }
     const weight = weightOf(body);
     const value = this.isLive && this.observer.sharesResults ? item.share() : item.take();

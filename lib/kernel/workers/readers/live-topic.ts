@@ -1,7 +1,7 @@
 // The subscribers of one live query, which is a read-only handler with a given payload. They share each evaluation.
 // A result gets its position when its evaluation starts.
 import { CallTimeoutError, type SwarmError } from '../../../common/errors/index.js';
-import { areSameBytes } from '../../../common/payload/state-bytes.js';
+import { areSameBytes, unpooled } from '../../../common/payload/state-bytes.js';
 import type { Outgoing } from '../revisions/outgoing.interface.js';
 import { Message } from '../mailbox/message.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
@@ -143,7 +143,7 @@ export class LiveTopic extends Topic {
     for (const [channel, snapshot] of this.postponed.splice(0))
       this.release({ send: () => channel.send([snapshot, position, body]), fail: () => this.dropped() });
     if (mustSend || !this.last || !areSameBytes(this.last, body)) {
-      this.last = body;
+      this.last = unpooled(body);
       this.held.dropCommitted();
       this.hold(position, body);
       this.held.commit();

@@ -41,6 +41,6 @@ export function resolveSubscription(
   const audience = audienceOf(envelope);
   if (mode === 'feed' && feed) return { handler, topicIn: (topics) => topics.feed(property, feed, audience) };
   // A copy, because the topic outlives the receive buffer.
-  const data = 'bytes' in body ? new Uint8Array(body.bytes) : encodeItem(parts, body.value, 'data');
+  const data = new Uint8Array('bytes' in body ? body.bytes : encodeItem(parts, body.value, 'data'));
   return { handler, topicIn: (topics) => topics.queries.topicOf({ handler, pattern, data, audience }) };
 }
