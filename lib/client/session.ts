@@ -69,7 +69,7 @@ export class Session {
   ticket: string | undefined;
   /** The readable part of the latest ticket, which is equal for tickets of the same caller and worker. */
   subject: string | undefined;
-  /** Those of the latest ticket that had any. A route of 0.7.0 returns none. */
+  /** Those of the latest ticket. */
   private digests: Ticket['digests'];
   /**
    * The subject before `client.close()`, or an empty string for any, while only hooks that started over use this session.
@@ -261,7 +261,7 @@ export class Session {
     if (this.isEnded) return;
     this.isRouteFailing = 'reason' in result;
     if ('reason' in result) return this.fetchFailed(result, failures);
-    const { ticket, digests = this.digests } = result;
+    const { ticket, digests } = result;
     if (this.formerSubject === undefined) this.parts.authorized();
     else if (ticket.startsWith(this.formerSubject)) return this.end();
     this.formerSubject = undefined;

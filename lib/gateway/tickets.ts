@@ -85,7 +85,7 @@ export class Tickets {
     };
   }
 
-  /** These aren't part of the subject, because a page of 0.7.0 takes any change of that for another user. */
+  /** These aren't part of the subject, because the client takes any change of that for another user. */
   private digestsOf(permit: Permit, { caller, context }: ClientIdentity): Record<string, string> {
     const digestOf = (bytes: Uint8Array): string => subjectOf(permit, Buffer.from(bytes).toString('base64'));
     const digests: Record<string, string> = { caller: digestOf(caller) };

@@ -25,7 +25,7 @@ const distOf = (root) => fileURLToPath(new URL(`../../${root}/dist/`, import.met
 const LIBRARIES = {
   current: { dist: distOf('.'), apps: UPGRADED },
   released: {
-    dist: distOf('node_modules/nestjs-swarm-0.7'),
+    dist: distOf('node_modules/nestjs-swarm-0.8'),
     apps: [...UPGRADED, 'stored.app.js', 'history.app.js', 'bank.app.js'],
   },
 };

@@ -76,7 +76,7 @@ describe('fuzzing a link with encrypted writes', () => {
     random: Random,
     key: Buffer,
   ): { bytes: Buffer; expected: Buffer[] } {
-    const out = new UnitBuffer(PROTOCOL.max, new BatchSealer(key, PROTOCOL.max));
+    const out = new UnitBuffer(PROTOCOL.max, new BatchSealer(key));
     const [batches, expected]: [Buffer[], Buffer[]] = [[], []];
     for (let writes = 1 + random.below(4); writes > 0; writes--) {
       for (let count = 1 + random.below(3); count > 0; count--) {
@@ -102,7 +102,7 @@ describe('fuzzing a link with encrypted writes', () => {
         const faults: unknown[] = [];
         const splitter: BatchSplitter = new BatchSplitter(
           new UnitSplitter(MAX_UNIT_BYTES, () => undefined),
-          new BatchOpener(key, PROTOCOL.max),
+          new BatchOpener(key),
           (kind, chunk, start, end) => {
             const unit = expected[handled++];
             if (

@@ -1,4 +1,4 @@
-// A node of 0.6.0 and one of this build can't link, but a node of the latest release links to both. Whichever arrives
+// A node of 0.7.0 and one of this build can't link, but a node of the latest release links to both. Whichever arrives
 // last must give way, so that no worker runs twice (guarantee P1). The nodes use real TCP, and share a store.
 import { MessagePattern } from '@nestjs/microservices';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -11,7 +11,7 @@ import { Authority } from '../support/certificates.js';
 import { LATEST_RELEASE } from './released-build.js';
 import { type Build, loadBuild } from './support/stores.js';
 
-const OUTDATED = '0.6.0';
+const OUTDATED = '0.7.0';
 const PROBLEM = `runs a release of nestjs-swarm before ${LATEST_RELEASE}; upgrade all nodes to ${LATEST_RELEASE} first`;
 const NAMES = Array.from({ length: 30 }, (_, index) => `counter-${index}`);
 
@@ -85,6 +85,7 @@ async function newCluster(options: SwarmModuleOptions) {
 
 describe.each([
   ['directly', false, {}],
+  ['directly, with a secret', false, { secret: SECURED.secret }],
   ['directly, with a secret and TLS', false, SECURED],
   [`through a node of ${LATEST_RELEASE}`, true, {}],
 ])('if the nodes meet %s', (_, isBridged, options) => {

@@ -1,12 +1,11 @@
-// Nodes of this build encrypt their links with the secret, and still link to 0.7.0, which only authenticates them.
-// The nodes use real TCP.
+// Nodes of this build and the latest release encrypt their links in the same way. The nodes use real TCP.
 import { MessagePattern } from '@nestjs/microservices';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { SwarmModuleOptions } from '../../lib/index.js';
 import { PATIENT } from '../e2e/support/patience.js';
 import { bootApp } from '../support/boot-app.js';
 import { Authority } from '../support/certificates.js';
-import { QuietLogger } from '../support/quiet.logger.js';
+import { LATEST_RELEASE } from './released-build.js';
 import { type Build, loadBuild } from './support/stores.js';
 
 /** Payloads that a link copies, sends uncopied, and fragments. */
@@ -35,21 +34,20 @@ async function boot(build: Build, name: string, peers: readonly string[], option
     discovery: peers.length > 0 ? [library.staticPeers(peers)] : [],
     ...options,
   });
-  const logger = new QuietLogger();
-  const app = await bootApp({ imports: [swarm], providers: [Echo] }, { logger });
+  const app = await bootApp({ imports: [swarm], providers: [Echo] });
   const registry = app.get(library.SwarmRegistry);
   await registry.register(name, Echo);
-  return { name, registry, logger, cluster: app.get(library.SwarmCluster) };
+  return { name, registry, cluster: app.get(library.SwarmCluster) };
 }
 
 describe.each([
-  ['without TLS', {}, 1],
-  ['with TLS 1.2', { tls: { ...tls, maxVersion: 'TLSv1.2' } }, 0],
-  ['with TLS 1.3', { tls }, 0],
-] as const)('a mixed cluster with a secret, %s', (_, options, warnings) => {
-  it('carries calls between all nodes, and warns once if a link is readable', async () => {
+  ['without TLS', {}],
+  ['with TLS 1.2', { tls: { ...tls, maxVersion: 'TLSv1.2' } }],
+  ['with TLS 1.3', { tls }],
+] as const)('a mixed cluster with a secret, %s', (_, options) => {
+  it('carries calls between all nodes', async () => {
     // The smaller name dials, so each build has both roles.
-    const builds = { a: '0.7.0', b: 'current', c: 'current', d: '0.7.0' } as const;
+    const builds = { a: LATEST_RELEASE, b: 'current', c: 'current', d: LATEST_RELEASE } as const;
     const nodes: Array<Awaited<ReturnType<typeof boot>>> = [];
     for (const [name, build] of Object.entries(builds)) {
       const peers = nodes.map(({ cluster }) => `127.0.0.1:${cluster.self.port}`);
@@ -64,11 +62,5 @@ describe.each([
 
     for (const { cluster } of nodes)
       expect(cluster.inspect().transport.counters).not.toHaveProperty('linksForged');
-    for (const { logger } of nodes.slice(1, 3))
-      expect(logger.lines.filter((line) => line.includes('not encrypted'))).toEqual(
-        Array(warnings).fill(
-          expect.stringMatching(/WARN.*links to nodes of nestjs-swarm 0\.7\.0, such as a@/),
-        ),
-      );
   });
 });

@@ -15,7 +15,7 @@ export interface OrphanParts {
   readonly pollMs: number;
   /**
    * Returns false if any member, including this node, would keep the rows of a dead node's sleepers. Without a store, it
-   * would end their subscriptions, and 0.7.0 can't tell which workers sleep by default.
+   * would end their subscriptions.
    */
   canAllDropSleepers(): boolean;
   readonly membership: { readonly timeouts: Pick<ReplyTimeouts, 'start'> };

@@ -232,7 +232,7 @@ export class Seats {
     seat.hasStarted = true;
     if (kind === 'leave' || kind === 'drop') return this.forget(seat);
     if (outcome.refused.includes(id)) return seat.end(this.fullError());
-    const failure = outcome.failed?.find(([other]) => other === id)?.[1];
+    const failure = outcome.failed.find(([other]) => other === id)?.[1];
     if (failure) return this.exit(seat, 'leave', errorOf(failure));
     if (!outcome.invalid.includes(id)) {
       seat.valid = { data };

@@ -10,9 +10,6 @@
 // (`SecretProof.linkKeys`), the nonce is the batch's sequence number, and the key is replaced before that number
 // wraps. So a batch also fails verification if it's dropped, replayed, reordered, or from another link or direction.
 //
-// Below `ENCRYPTED_SINCE`, the units are GCM's additional data, so they're authenticated but readable. The version
-// comes from the two hellos, which are authenticated, so it takes the secret to lower it.
-//
 // A batch ends once it reaches 32 KiB, although a single unit of any size fits. This limits how much
 // unverified data the receiver buffers, and lets it process the first frames while the rest arrive.
 //
@@ -29,15 +26,12 @@ import {
   type KeyObject,
 } from 'node:crypto';
 import { attempt } from '../../common/errors/attempt.js';
-import { ENCRYPTED_SINCE } from '../../protocol/versions.js';
 import { BATCH_HEADER_BYTES, TAG_BYTES, UNIT_HEADER_BYTES, UnitKind } from './wire.js';
 
 /** The key size for AES-256. */
 export const KEY_BYTES = 32;
 /** With the largest batches, a key encrypts about as much as TLS 1.3 allows (RFC 8446, section 5.5). */
-const ENCRYPTED_BATCHES_PER_KEY = 2 ** 22;
-/** All the values of the 32-bit sequence number. */
-const READABLE_BATCHES_PER_KEY = 2 ** 32;
+const BATCHES_PER_KEY = 2 ** 22;
 
 /** A connection's keys: `own` for outgoing batches, and `peer` for incoming ones. */
 export interface LinkKeys {
@@ -47,25 +41,17 @@ export interface LinkKeys {
 
 /** Provides the cipher for each batch in one direction of a link. Batches must be processed in order. */
 abstract class BatchCipher<Cipher> {
-  protected readonly isEncrypted: boolean;
   private count = 0;
   private readonly nonce = Buffer.alloc(12);
   private key: KeyObject;
   private prepared: Cipher | undefined;
 
-  /**
-   * @param key unique to this connection and direction
-   * @param protocol the link's protocol version
-   */
+  /** @param key unique to this connection and direction */
   constructor(
     key: Uint8Array,
-    protocol: number,
-    private readonly batchesPerKey = protocol >= ENCRYPTED_SINCE
-      ? ENCRYPTED_BATCHES_PER_KEY
-      : READABLE_BATCHES_PER_KEY,
+    private readonly batchesPerKey = BATCHES_PER_KEY,
   ) {
     this.key = createSecretKey(key);
-    this.isEncrypted = protocol >= ENCRYPTED_SINCE;
   }
 
   /**
@@ -107,13 +93,11 @@ export class BatchSealer extends BatchCipher<CipherGCM> {
     const cipher = this.nextCipher();
     const first = pieces[from] as Uint8Array;
     const units = first.subarray(BATCH_HEADER_BYTES);
-    if (this.isEncrypted) units.set(cipher.update(units));
-    else cipher.setAAD(units);
+    units.set(cipher.update(units));
     let length = 1 - UNIT_HEADER_BYTES + first.length;
     for (let index = from + 1; index < pieces.length; index += 1) {
       const piece = pieces[index] as Uint8Array;
-      if (this.isEncrypted) pieces[index] = cipher.update(piece);
-      else cipher.setAAD(piece);
+      pieces[index] = cipher.update(piece);
       length += piece.length;
     }
     cipher.final();
@@ -134,9 +118,7 @@ export class BatchOpener extends BatchCipher<DecipherGCM> {
     if (end - start < TAG_BYTES) return undefined;
     const cipher = this.nextCipher();
     cipher.setAuthTag(bytes.subarray(start, start + TAG_BYTES));
-    let units = bytes.subarray(start + TAG_BYTES, end);
-    if (this.isEncrypted) units = cipher.update(units);
-    else cipher.setAAD(units);
+    const units = cipher.update(bytes.subarray(start + TAG_BYTES, end));
     // Throwing is how `final` reports an invalid tag.
     return attempt(() => cipher.final()) && units;
   }

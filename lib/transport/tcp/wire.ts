@@ -39,7 +39,7 @@ export const UnitKind = {
    */
   Proof: 212,
   /**
-   * A 16-byte tag followed by the units that it authenticates, which are encrypted since protocol 11. On a
+   * A 16-byte tag followed by the encrypted units that it authenticates. On a
    * link with a secret and without TLS 1.3, every other unit is wrapped in a batch.
    */
   Batch: 213,

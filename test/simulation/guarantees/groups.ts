@@ -72,8 +72,6 @@ export class Groups {
 
       @MessagePattern('enter')
       async enter({ room, fails }: { room: string; fails: boolean }): Promise<void> {
-        // 0.7.0 would keep the changes.
-        if (fails && node.isReleased) throw new Error('refused');
         if (this.room !== undefined) await this.worker.leave(this.room);
         await this.worker.join(room);
         if (fails) throw new Error('refused');

@@ -213,7 +213,7 @@ export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
   if (plan.writer === 'task') decorate('job', library.SwarmTask());
   const WithSagas = outside.sagas?.extend(Ledger, node) ?? Ledger;
   const Worker = outside.books?.extend(WithSagas, node) ?? WithSagas;
-  const shared = sharedOptionsOf(plan, node, outside);
+  const shared = sharedOptionsOf(plan, outside);
   SwarmWorker({ type: 'Ledger', ...shared, ...ledgerOptionsOf(plan) })(Worker);
   if (plan.clerk === 'none') return [Worker, Audience];
   const Clerk = clerkOf(plan, node, outside);
@@ -221,17 +221,17 @@ export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
   return [Worker, Audience, Clerk];
 }
 
-/** Returns the options that either a class or `workerDefaults` can have. The latest release has other defaults. */
-export function defaultsOf(plan: Plan, { isReleased }: Node): SwarmWorkerOptions {
+/** Returns the options that either a class or `workerDefaults` can have. */
+export function defaultsOf(plan: Plan): SwarmWorkerOptions {
   return {
     ...(plan.calls === 'retried' && { retryCalls: true }),
-    ...((plan.rollback === 'no' || isReleased) && { rollbackOnError: plan.rollback === 'yes' }),
+    ...(plan.rollback === 'no' && { rollbackOnError: false }),
   };
 }
 
-function sharedOptionsOf(plan: Plan, node: Node, { hasStore }: Outside): SwarmWorkerOptions {
+function sharedOptionsOf(plan: Plan, { hasStore }: Outside): SwarmWorkerOptions {
   return {
-    ...(plan.options === 'class' && defaultsOf(plan, node)),
+    ...(plan.options === 'class' && defaultsOf(plan)),
     ...(hasStore && plan.sleep === 'yes' && { idleMs: 600_000 }),
     ...(hasStore && plan.idleMs !== 'none' && { idleMs: Number(plan.idleMs) }),
   };

@@ -44,20 +44,13 @@ export class Orders {
     if (await registryOf(node).unregister(name)) this.deleted.add(name);
   }
 
-  /**
-   * Call it once the faults have ended.
-   *
-   * @param isCurrent false if a node has run 0.7.0, whose orders keep running, and whose wakes can create a worker
-   */
-  async violations(node: Node, isCurrent: boolean): Promise<string[]> {
+  /** Call it once the faults have ended. */
+  async violations(node: Node): Promise<string[]> {
     const registry = registryOf(node);
     const violations: string[] = [];
-    if (isCurrent) {
-      await node.sleep(IDLE_MS);
-      for (const name of NAMES) if (registry.whereis(name)) violations.push(`awake: "${name}"`);
-      for (const name of this.deleted)
-        if (await registry.locate(name)) violations.push(`undeleted: "${name}"`);
-    }
+    await node.sleep(IDLE_MS);
+    for (const name of NAMES) if (registry.whereis(name)) violations.push(`awake: "${name}"`);
+    for (const name of this.deleted) if (await registry.locate(name)) violations.push(`undeleted: "${name}"`);
     for (const [name, total] of this.totals)
       if ((await this.add(node, name)) <= total) violations.push(`lost: "${name}" had ${total}`);
     return violations;

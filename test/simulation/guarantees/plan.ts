@@ -66,7 +66,7 @@ const FEATURES = {
   groups: [0.3, 'none', 'join', 'added'],
   /** Whether the nodes set `handoff.sleep`. With `yes`, stored classes have `idleMs`, and a deploy has a store. */
   sleep: [0.4, 'default', 'yes', 'yes', 'no'],
-  /** Whether the workers of another class have timers and `onWorkerCreate`, which 0.7.0 lacks. See meters.ts. */
+  /** Whether the workers of another class have timers and `onWorkerCreate`. See meters.ts. */
   meters: [0.4, 'no', 'yes'],
   /** Whether a cluster with a store also has workers that sleep by default. A deploy then has a store. See orders.ts. */
   orders: [0.15, 'no', 'yes'],
@@ -143,6 +143,5 @@ export function withSetupOf(guarantee: Guarantee, plan: Plan): Plan {
     ...(state === 'reminders' && plan.refusals === 'branches' && { refusals: 'throws' }),
     ...(state === 'reminders' && { sagas: 'no' }),
     ...(guarantee === 'quorum' && { links: 'direct' }),
-    ...(plan.build !== 'current' && { meters: 'no' }),
   };
 }

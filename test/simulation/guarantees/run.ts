@@ -59,9 +59,9 @@ function timeoutOf(guarantee: Guarantee, { slow, refusals, rollback, start, die 
   return refusals !== 'none' && guarantee !== 'deploy' ? LONG_TIMEOUT_MS : undefined;
 }
 
-/** Members must ignore `idleMs`, which those of 0.7.0 don't. */
-function memberOptionsOf({ idleMs }: Plan, { isReleased }: Node, { hasStore }: Outside): SwarmWorkerOptions {
-  return hasStore && !isReleased && idleMs !== 'none' ? { idleMs: Number(idleMs) } : {};
+/** Members must ignore `idleMs`. */
+function memberOptionsOf({ idleMs }: Plan, { hasStore }: Outside): SwarmWorkerOptions {
+  return hasStore && idleMs !== 'none' ? { idleMs: Number(idleMs) } : {};
 }
 
 /** Once every worker has replied, an operator must see none that waits for a failover. */
@@ -139,18 +139,16 @@ class GuaranteeRun {
           ...(plan.sleep !== 'default' && this.outside.hasStore && { sleep: plan.sleep === 'yes' }),
           ...(hasLongCalls && { forwardMs: LONG_TIMEOUT_MS }),
         },
-        ...(node.isReleased && { callTimeoutMs: 15_000 }),
         ...(hasLongCalls && { drain: { timeoutMs: 25_000 + LONG_TIMEOUT_MS } }),
         ...(guarantee === 'quorum' && { strategy: node.library.staticQuorumRing({ size: (size + 1) / 2 }) }),
-        ...(node.isReleased && this.outside.hasStore && { linearizable: true }),
-        ...(plan.options === 'workerDefaults' && { workerDefaults: defaultsOf(plan, node) }),
+        ...(plan.options === 'workerDefaults' && { workerDefaults: defaultsOf(plan) }),
       }),
       providers: (node) =>
         classesOf(plan, node, this.outside).concat(
           this.mail?.classOf(node) ?? [],
           this.meters?.classOf(node) ?? [],
           this.orders?.classOf(node) ?? [],
-          this.groups?.providersFor(node, memberOptionsOf(plan, node, this.outside)) ?? [],
+          this.groups?.providersFor(node, memberOptionsOf(plan, this.outside)) ?? [],
         ),
       booted: (node) => this.slowNode.offer('new', node),
       resumed: (node) => this.slowNode.offer('resumed', node),
@@ -248,9 +246,12 @@ class GuaranteeRun {
     await this.forEachName((name) => this.readFinal(name));
     await this.groups?.send(world.alive[0]!);
     const isSmooth = this.guarantee === 'deploy' && this.checks().noFailures && plan.slow === 'none';
-    const isStored = this.outside.hasStore && plan.build === 'current';
     if (this.groups)
-      this.changeViolations = await this.groups.changeViolations(world.alive[0]!, isSmooth, isStored);
+      this.changeViolations = await this.groups.changeViolations(
+        world.alive[0]!,
+        isSmooth,
+        this.outside.hasStore,
+      );
     if (this.meters)
       this.meterViolations = await this.meters.violations(world.alive[0]!, this.guarantee === 'deploy');
     this.orphanViolations = world.alive.flatMap(orphansOn);
@@ -259,7 +260,7 @@ class GuaranteeRun {
     if (this.outside.sagas) this.sagaViolations = await this.outside.sagas.violations(world, callers.calls);
     while (plan.mail === 'poison' && world.alive.length < sizeOf(this.guarantee, plan)) await world.boot();
     await this.mail?.check(plan.mail === 'poison');
-    if (this.orders) this.orderViolations = await this.orders.violations(world.alive[0]!, isStored);
+    if (this.orders) this.orderViolations = await this.orders.violations(world.alive[0]!);
   }
 
   private async load(): Promise<void> {
@@ -275,12 +276,10 @@ class GuaranteeRun {
   private async loadGroup(groups: Groups): Promise<void> {
     const { world, callers, random } = this;
     // Under a fault, the oracle can't tell which nodes are responsive.
-    const areAllResponsive =
-      this.guarantee === 'deploy' && this.plan.slow === 'none' && this.plan.build === 'current';
+    const areAllResponsive = this.guarantee === 'deploy' && this.plan.slow === 'none';
     const witnesses = (): Node[] =>
       areAllResponsive ? world.alive.filter((one) => one.isReady && !one.isStopping) : [];
-    // A node of 0.7.0 sees a join only shortly afterward.
-    for (await world.sleep(1_000); callers.isLoaded; await world.sleep(1_500 * random() ** 3)) {
+    for (; callers.isLoaded; await world.sleep(1_500 * random() ** 3)) {
       const node = callers.anyReadyNode();
       if (!node) continue;
       // Only messages that follow each other closely can overtake. A deploy is short, so it can have many.

@@ -5,7 +5,7 @@ import { arrivals, MixedReleases, NAMES } from '../runs/outdated-nodes.run.js';
 import { expectClean } from './expect-clean.js';
 
 const problemOf = ({ kernel }: SimulatedNode) =>
-  `${kernel.self.id} runs a release of nestjs-swarm before 0.7.0; upgrade all nodes to 0.7.0 first`;
+  `${kernel.self.id} runs a release of nestjs-swarm before 0.8.0; upgrade all nodes to 0.8.0 first`;
 
 it.each([
   'old, new',

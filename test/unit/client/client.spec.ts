@@ -124,7 +124,7 @@ describe('a call', () => {
   it.each([
     ['fails if the next ticket has another context', { 'context.tenant': 'b' }, 0],
     ['fails if the next ticket has no context', {}, 0],
-    ['is sent if the next ticket is from 0.7.0', undefined, 1],
+    ['is sent if the next ticket has the same context', { 'context.tenant': 'a' }, 1],
   ])('that has waited for its first session %s', async (_, digests, sends) => {
     const { room, route, greet } = fakeGateway();
     route.mockResolvedValueOnce(reply(201, { ticket: 'ann.1', digests: { 'context.tenant': 'a' } }));

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 
-import { OLDEST_PEER, PROTOCOL } from '../../../lib/protocol/versions.js';
+import { PROTOCOL } from '../../../lib/protocol/versions.js';
 import { BatchOpener, BatchSealer } from '../../../lib/transport/tcp/batch-cipher.js';
 import { BatchSplitter, ForgedBatchError } from '../../../lib/transport/tcp/batch-splitter.js';
 import { UnitBuffer } from '../../../lib/transport/tcp/unit-buffer.js';
@@ -53,12 +53,12 @@ function write(units: UnitBuffer, kind: number, random: Random): string {
   return `${kind} ${body.toString('latin1')}`;
 }
 
-describe.each([OLDEST_PEER, PROTOCOL.max])('batches of protocol %i', (protocol) => {
+describe('batches', () => {
   it('delivers units of any size in bounded batches, regardless of how the stream is chunked', () => {
     for (let seed = 1; seed <= 25; seed += 1) {
       const random = new Random(seed);
-      const units = new UnitBuffer(protocol, new BatchSealer(KEY, protocol));
-      const reader = new Reader(new BatchOpener(KEY, protocol), random);
+      const units = new UnitBuffer(PROTOCOL.max, new BatchSealer(KEY));
+      const reader = new Reader(new BatchOpener(KEY), random);
       const written: string[] = [];
       for (let turn = 0; turn < 5; turn += 1) {
         for (let count = random.below(12); count >= 0; count -= 1)
@@ -93,7 +93,7 @@ describe.each([OLDEST_PEER, PROTOCOL.max])('batches of protocol %i', (protocol) 
 
   it('rotates the key after exactly the allowed number of batches', () => {
     const batches = (batchesAKey: number): Buffer[] => {
-      const units = new UnitBuffer(protocol, new BatchSealer(KEY, protocol, batchesAKey));
+      const units = new UnitBuffer(PROTOCOL.max, new BatchSealer(KEY, batchesAKey));
       return Array.from({ length: 8 }, () => {
         units.append(1, Buffer.from('same'));
         const batch = Buffer.concat(units.drain());
@@ -109,17 +109,17 @@ describe.each([OLDEST_PEER, PROTOCOL.max])('batches of protocol %i', (protocol) 
       ...Array(5).fill(false),
     ]);
     expect(new Set(few.map((batch) => batch.toString('hex'))).size).toBe(8);
-    const reader = new Reader(new BatchOpener(KEY, protocol, 3));
+    const reader = new Reader(new BatchOpener(KEY, 3));
     for (const batch of few) reader.receive(batch, false);
     expect([reader.units.length, reader.faults]).toEqual([8, []]);
-    const other = new Reader(new BatchOpener(KEY, protocol));
+    const other = new Reader(new BatchOpener(KEY));
     for (const batch of few.slice(0, 4)) other.receive(batch, false);
     expect(other.units).toHaveLength(3);
     expect(other.faults[0]).toBeInstanceOf(ForgedBatchError);
   });
 
   it('leaves the parts of a unit unchanged, because other links may send them too', () => {
-    const units = new UnitBuffer(protocol, new BatchSealer(KEY, protocol));
+    const units = new UnitBuffer(PROTOCOL.max, new BatchSealer(KEY));
     const parts = [100, 20_000, 100, 40_000].map((bytes) => Buffer.alloc(bytes, 'shared'));
     units.append(1, ...parts);
     units.append(1, ...parts.toReversed());
@@ -128,18 +128,18 @@ describe.each([OLDEST_PEER, PROTOCOL.max])('batches of protocol %i', (protocol) 
   });
 
   it('rejects a batch in which any one byte after the length has changed', () => {
-    const units = new UnitBuffer(protocol, new BatchSealer(KEY, protocol));
+    const units = new UnitBuffer(PROTOCOL.max, new BatchSealer(KEY));
     units.append(1, Buffer.from('a message'));
     const batch = Buffer.concat(units.drain());
     for (let at = 4; at < batch.length; at += 1) {
-      const reader = new Reader(new BatchOpener(KEY, protocol));
+      const reader = new Reader(new BatchOpener(KEY));
       reader.receive(Buffer.from(batch).fill(batch[at]! ^ 1, at, at + 1), false);
       expect([reader.units, reader.faults], `byte ${at}`).toEqual([[], [expect.any(ForgedBatchError)]]);
     }
   });
 
   it('rejects an oversized batch before allocating memory for it', () => {
-    const reader = new Reader(new BatchOpener(KEY, protocol));
+    const reader = new Reader(new BatchOpener(KEY));
     const header = Buffer.alloc(5);
     header.writeUInt32LE(MAX_BATCH_BYTES + 1, 0);
     reader.receive(header, false);

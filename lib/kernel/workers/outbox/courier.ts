@@ -17,7 +17,7 @@ export function courierTypeOf(type: string): string {
   return COURIER_PREFIX + type;
 }
 
-/** Nodes of 0.7.0 host couriers only for a class with an inbox, so a rollback would strand the messages of any other. */
+/** Nodes of 0.8.0 host couriers only for a class with an inbox, so a rollback would strand the messages of any other. */
 export function hasCouriers({ relays }: WorkerDefinition): boolean {
   return relays?.bindOutbox !== undefined && relays.hasInbox;
 }

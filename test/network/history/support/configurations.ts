@@ -110,8 +110,7 @@ export const CONFIGURATIONS = {
     faults: MONGO_FAULTS,
   },
   'store, beside the latest release': {
-    // The latest release checks no reads by default.
-    worker: { ...worker, linearizable: true },
+    worker,
     store: 'postgres',
     isUpgrading: true,
     guarantee,
