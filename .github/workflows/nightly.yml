@@ -11,11 +11,31 @@ permissions:
   contents: read
 
 jobs:
-  all:
-    name: Every combination
+  list:
+    name: List the steps
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 5
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v6
+      - id: list
+        shell: bash
+        run: |
+          steps=$(.ci/run --list | jq --raw-input . | jq --slurp --compact-output .)
+          echo "steps=$steps" >> "$GITHUB_OUTPUT"
+
+  all:
+    name: ${{ matrix.step }}
+    needs: list
+    runs-on: ubuntu-latest
+    # A step takes up to 20 minutes, after its servers have been installed.
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.list.outputs.steps) }}
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
-      - run: sudo env "PATH=$PATH" CI=true .ci/run --all
+      - run: sudo env "PATH=$PATH" CI=true .ci/run --all ${{ matrix.step }}
