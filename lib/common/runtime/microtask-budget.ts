@@ -26,7 +26,8 @@ export class MicrotaskBudget {
   isSpentBy(clock: () => number): boolean {
     if (++this.uncheckedCount < PIECES_PER_CLOCK_READ) return false;
     this.uncheckedCount = 0;
-    return clock() - this.startedAt >= SLICE_MS;
+    // A budget can outlive a test's fake timers, whose clock was ahead.
+    return Math.abs(clock() - this.startedAt) >= SLICE_MS;
   }
 
   /** Renews the budget. Call this after the event loop has run. */
