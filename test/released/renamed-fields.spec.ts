@@ -1,7 +1,7 @@
-// A renamed field is refused only in a state that this build has saved. Those of earlier releases may have any leftovers.
+// A renamed field is refused only in a state that 0.8.0 or later has saved. Those of earlier releases may have any leftovers.
 import { MessagePattern } from '@nestjs/microservices';
 import { expect, it } from 'vitest';
-import { ALL_RELEASES, LATEST_RELEASE } from './released-build.js';
+import { ALL_RELEASES, LATEST_RELEASE, predates } from './released-build.js';
 import { restartsOf } from './support/restarts.js';
 import type { Build } from './support/stores.js';
 
@@ -26,7 +26,7 @@ async function deposits() {
   };
 }
 
-it.each(ALL_RELEASES)(
+it.each(ALL_RELEASES.filter((release) => predates(release, '0.8.0')))(
   'opens a state of %s with a renamed field, and keeps its old value',
   async (release) => {
     const deposit = await deposits();
@@ -35,6 +35,13 @@ it.each(ALL_RELEASES)(
     await expect(deposit('current', 'total')).rejects.toThrow('nothing for Account.cents');
   },
 );
+
+it('refuses a state of 0.8.0 with a renamed field, and keeps it', async () => {
+  const deposit = await deposits();
+  await deposit('0.8.0', 'balance');
+  await expect(deposit('current', 'cents')).rejects.toThrow('nothing for Account.cents');
+  expect(await deposit('current', 'balance')).toBe(2);
+});
 
 it('keeps a state whole through a rollback and the next upgrade', async () => {
   const deposit = await deposits();

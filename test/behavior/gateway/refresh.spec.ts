@@ -202,7 +202,7 @@ describe('refresh() and full cluster restarts', () => {
     await user.room.call('say', 'before');
     breakReads();
     const issuer = await restart();
-    user.route = () => issuer.ticket();
+    user.route = () => issuer.issue();
     user.site = await Site.start({ joins: issuer, store });
     await user.room.call('say', 'after');
     expect(await issuer.room.call('recent')).toHaveLength(2);

@@ -154,7 +154,7 @@ describe('casts in flight', () => {
     const site = await Site.start();
     const user = new User(site);
     await user.room.call('say', 0);
-    user.route = () => site.ticket(next);
+    user.route = () => site.issue(next);
     user.sockets[0]!.pause();
     await end(user);
     user.room.cast('say', 1);
@@ -175,7 +175,7 @@ describe('casts in flight', () => {
 
   it('arrive once and in order after a change of the grant', async () => {
     const next = { live: [] };
-    const renew = (user: User) => user.sockets[0]!.send(JSON.stringify(['renew', 2, user.route()]));
+    const renew = (user: User) => user.sockets[0]!.send(JSON.stringify(['renew', 2, user.site.ticket(next)]));
     expect(await castAcross(renew, next)).toEqual(all);
   });
 

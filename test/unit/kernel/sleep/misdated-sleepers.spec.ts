@@ -5,9 +5,10 @@ import {
   MisdatedSleepers,
   type MisdatedSleepersParts,
 } from '../../../../lib/kernel/sleep/misdated-sleepers.js';
-import { changed, newTask } from '../../../../lib/kernel/workers/tasks/saved-task.js';
+import { changed } from '../../../../lib/kernel/workers/tasks/saved-task.js';
 import { type DueRow, MAX_BATCH_NAMES } from '../../../../lib/stores/index.js';
 import { toReadable } from '../../../../lib/stores/json/readable-payload.js';
+import { plainTask } from '../workers/support/plain-task.js';
 
 const codec = createPayloadCodec({ refs: { describe: () => undefined, make: () => ({}) } });
 
@@ -15,7 +16,7 @@ it('wakes only the misdated workers, on any page, and reads 100 rows at a time',
   const scheduler = new VirtualScheduler(() => 0.5);
   const runtime = new VirtualRuntime(scheduler);
   const until = runtime.wallClock() + 3_600_000;
-  const ready = changed(newTask('@task:job', 'k', { id: 'id', input: undefined }), {}, until);
+  const ready = plainTask({}, until);
   const sleeping = changed(ready, { waiting: { kind: 'sleep', name: '', until } });
   const names = Array.from({ length: MAX_BATCH_NAMES + 50 }, (_, index) => `name-${index}`);
   const misdated = [names[3]!, names.at(-1)!];

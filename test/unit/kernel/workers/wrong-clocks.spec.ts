@@ -2,13 +2,13 @@ import { describe, expect, it, vi } from 'vitest';
 import type { VirtualRuntime } from '../../../../lib/common/runtime/virtual-runtime.js';
 import { correctedReminder } from '../../../../lib/kernel/workers/reminders/misdated-reminder.js';
 import { DEFAULT_KEY_LIMITS } from '../../../../lib/kernel/workers/deduplication/key-records.js';
-import { changed, newTask } from '../../../../lib/kernel/workers/tasks/saved-task.js';
 import { correctedTask } from '../../../../lib/kernel/workers/tasks/task-progress.js';
 import { RECORDS } from '../../../../lib/stores/index.js';
 import { attempt } from './support/attempts.js';
 import { durableAccount } from './support/durable-worker.js';
 import { never } from './support/host.js';
 import { clerkWith } from './support/task-worker.js';
+import { plainTask } from './support/plain-task.js';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
@@ -162,7 +162,10 @@ describe('a task', () => {
       await task.step('hang', never);
     });
     await worker.begin();
-    expect(worker.savedTasks()).toMatchObject([{ due: new Date(0), data: { steps: [{ kind: 'sleep' }] } }]);
+    expect([worker.savedTasks(), worker.savedOperations()]).toMatchObject([
+      [{ due: new Date(0) }],
+      [{ kind: 'sleep' }],
+    ]);
   });
 
   it("doesn't time out of a wait during a short jump ahead", async () => {
@@ -202,7 +205,7 @@ describe('a task', () => {
     ['is quarantined', { crashes: 3 }, 5 + HOUR],
     ['is waiting', { waiting }, 2 * HOUR],
   ])('that an older release has dated ahead gets the right time if it %s', (_, changes, dueAt) => {
-    const task = changed(newTask('@task:job', 'k', { id: 'id', input: undefined }), changes, 2 * HOUR);
+    const task = plainTask(changes, 2 * HOUR);
     expect(correctedTask(task, 5).due.getTime()).toBe(dueAt);
   });
 });

@@ -6,11 +6,11 @@ const LIMIT = 1 << 20;
 const forever = () => new Promise<never>(() => undefined);
 type Worker = Awaited<ReturnType<typeof clerkWith>>;
 
-/** Grows the state to its last byte, and returns the length of its text. Each refused change restarts the worker. */
+/** Grows the state to its last byte, and returns the length of its text. */
 async function fill(worker: Worker): Promise<number> {
   const write = (length: number) => worker.run((clerk) => void (clerk.log = ['x'.repeat(length)]));
-  let length = LIMIT - 2048;
-  for (let step = 1024; step >= 1; step /= 2) if (!(await write(length + step)).error) length += step;
+  let length = LIMIT - 4096;
+  for (let step = 2048; step >= 1; step /= 2) if (!(await write(length + step)).error) length += step;
   return length;
 }
 

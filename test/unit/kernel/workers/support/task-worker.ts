@@ -4,7 +4,7 @@ import type { SwarmContext } from '../../../../../lib/kernel/workers/api/swarm-c
 import type { TaskContext } from '../../../../../lib/kernel/workers/api/task-context.interface.js';
 import type { WorkerDefinition } from '../../../../../lib/kernel/workers/api/worker-definition.interface.js';
 import type { ErrorSource } from '../../../../../lib/kernel/workers/handlers/error-listener.js';
-import type { SavedTask } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
+import { isSavedTask, type SavedTask } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
 import { type Account, durableAccount } from './durable-worker.js';
 
 export interface Clerk extends Account {
@@ -67,7 +67,10 @@ export async function clerkWith(
     /** The saved operations of all tasks, wherever they are. */
     savedOperations: () => {
       const { '@reminders': tasks = [], '@swarm.journals': entries } = worker.saved();
-      return [...tasks.flatMap((task) => (task as SavedTask).data.steps), ...(entries?.values() ?? [])];
+      const short = tasks
+        .filter(isSavedTask)
+        .flatMap(({ data }) => (data.entries ? [] : data.steps.slice(1)));
+      return [...short, ...(entries?.values() ?? [])];
     },
     reasons: () => worker.taskFailures.map(({ reason }) => reason),
   };

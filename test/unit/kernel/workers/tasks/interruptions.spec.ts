@@ -26,7 +26,7 @@ describe('crashes', () => {
       const worker = await clerkWith(async (task, clerk) => {
         const effect = (name: string) =>
           task.step(name, ({ idempotencyKey }) => {
-            expect(worker.savedTasks()[0]!.data.steps.map((entry) => entry.name)).not.toContain(name);
+            expect(worker.savedOperations().map((entry) => entry.name)).not.toContain(name);
             keys.add(idempotencyKey);
           });
         await effect('first');
@@ -180,7 +180,7 @@ it('continues a run only with a lease, and after a new save', async () => {
   // The result is recorded under the lease, and saved after it has expired.
   worker.host.allowMessagesUntil('Device', worker.runtime.now() + SAVE_MS / 2, true);
   await worker.advance(SETTLE_MS);
-  expect([worker.savedTasks()[0]!.data.steps.length, next.mock.calls.length]).toEqual([1, 0]);
+  expect([worker.savedOperations().length, next.mock.calls.length]).toEqual([1, 0]);
   worker.host.allowMessagesUntil('Device', Infinity, true);
   await worker.advance(SAVE_MS / 2);
   expect(next).not.toHaveBeenCalled();

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { StepFailedError } from '../../../../../lib/common/errors/index.js';
-import type { SavedTask } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
+import { GUARD, lengthOf, type SavedTask } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
 import type {
   StepContext,
   TaskContext,
@@ -83,7 +83,7 @@ describe('steps', () => {
     const journals: unknown[] = [];
     const worker = await clerkWith(async (task) => {
       const result = await task.step('slow', () => slow.wait);
-      await task.step('next', () => void journals.push(result, worker.savedTasks()[0]!.data.steps));
+      await task.step('next', () => void journals.push(result, worker.savedOperations()));
     });
     await worker.begin();
     expect(await worker.run(() => 'free')).toEqual({ value: 'free' });
@@ -242,7 +242,7 @@ describe('updates', () => {
     expect(worker.saved()).toMatchObject({
       savings: 101,
       log: [],
-      '@reminders': [{ data: { input: 10, steps: [] } }],
+      '@reminders': [{ data: { input: 10, steps: [GUARD] } }],
     });
     expect([worker.casts, worker.reasons()]).toEqual([[1, 100], [expect.stringContaining(reason)]]);
   });
@@ -364,7 +364,7 @@ describe('finishing', () => {
     await worker.begin(true);
     expect(seen).toEqual({ value: [false, false, true] });
     const journals = worker.revisions().flatMap((one) => (one['@reminders'] ?? []) as SavedTask[]);
-    expect(journals.flatMap(({ data }) => data.steps)).toEqual([]);
+    expect(journals.filter((task) => lengthOf(task) > 0)).toEqual([]);
   });
 
   it("counts a task as over once its function has returned, even if it isn't deleted yet", async () => {

@@ -4,6 +4,7 @@ import type { TaskContext } from '../../../../../lib/kernel/workers/api/task-con
 import { scopeStorage } from '../../../../../lib/kernel/workers/handlers/call-scope.js';
 import { never } from '../support/host.js';
 import { type Clerk, clerkWith, type Job, SETTLE_MS } from '../support/task-worker.js';
+import { GUARD } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
 
 const LARGE = 'x'.repeat(256 * 1024);
 
@@ -68,7 +69,7 @@ describe('state access', () => {
     await worker.begin();
     expect(errors).toEqual([expect.any(TypeError)]);
     expect(worker.revisions().find(({ savings }) => savings > 0)!['@reminders']).toMatchObject([
-      { data: { steps: [{ name: 'pay' }] } },
+      { data: { steps: [GUARD, { name: 'pay' }] } },
     ]);
   });
 

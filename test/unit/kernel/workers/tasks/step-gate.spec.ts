@@ -68,7 +68,7 @@ describe('a move', () => {
     expect([journals, await worker.run(() => 'served')]).toEqual([[], { value: 'served' }]);
     await worker.advance(5_000);
     expect([journals, worker.started]).toEqual([[1], ['a0']]);
-    expect(worker.savedTasks()[0]!.data.steps).toHaveLength(1);
+    expect(worker.savedOperations()).toHaveLength(1);
     expect(worker.host.holdSteps('lamp', GRACE_MS, mayMove)).toBe(false);
     worker.host.releaseSteps('lamp');
     await worker.advance(SETTLE_MS);
@@ -100,7 +100,7 @@ describe('a move', () => {
     if (kind === 'a move') worker.host.holdSteps('lamp', GRACE_MS, finished);
     else worker.host.closeSteps(finished);
     await worker.advance(600);
-    expect([finished.mock.calls.length, worker.savedTasks()[0]!.data.steps.length]).toEqual([1, 1]);
+    expect([finished.mock.calls.length, worker.savedOperations().length]).toEqual([1, 1]);
     await worker.advance(5_000);
     expect(outcomes.filter((outcome) => 'value' in outcome)).toHaveLength(100);
   });

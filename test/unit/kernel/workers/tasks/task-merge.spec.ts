@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import {
   changed,
-  newTask,
   type SavedTask,
   type TaskData,
 } from '../../../../../lib/kernel/workers/tasks/saved-task.js';
 import { mergedTasks, type TaskSide } from '../../../../../lib/kernel/workers/tasks/task-merge.js';
+import { plainTask } from '../support/plain-task.js';
 
 /** Parses a change such as `a7`, which is revision 7 of activation `a`. */
 const changeOf = (text: string) => ({ activation: text[0]!, revision: Number(text.slice(1)) });
 /** Returns a task that is named after the change that started it. */
 const taskOf = (id: string, changes: Partial<TaskData> = {}): SavedTask =>
-  changed(newTask('@task:job', id, { id, origin: changeOf(id), input: undefined }), changes);
+  plainTask({ id, origin: changeOf(id), ...changes }, undefined, id);
 const sideOf = (lineage: string, ...tasks: SavedTask[]): TaskSide => ({
   lineage: { createdAt: 1, entries: lineage.split(' ').map(changeOf) },
   tasks,
