@@ -9,5 +9,5 @@ import {
 export function plainTask(changes: Partial<TaskData>, dueAt?: number, key = 'k'): SavedTask {
   const task = newTask('@task:job', key, { id: 'id', input: undefined });
   const { open: _, ...data } = task.data;
-  return changed({ ...task, data: { ...data, steps: [] } }, changes, dueAt);
+  return changed({ ...task, data: { ...data, steps: [], waiting: null, attempts: 0 } }, changes, dueAt);
 }
