@@ -1,3 +1,3 @@
-export function isSameList(one: readonly string[], other: readonly string[]): boolean {
+export function isSameList<T>(one: readonly T[], other: readonly T[]): boolean {
   return one.length === other.length && one.every((item, index) => item === other[index]);
 }

@@ -113,6 +113,10 @@ export class StateImages {
     return this.lastSharing!.sharing;
   }
 
+  slotsOf(name: string): Slots | undefined {
+    return this.fields.get(name)?.slots;
+  }
+
   imageOf(values: Values): StateImage {
     return new StateImage(
       this.codec,

@@ -10,7 +10,7 @@ import type { PayloadCodec } from './payload.interface.js';
 import { areSameBytes, type StateBytes } from './state-bytes.js';
 
 /** Describes the slots after an object's. A `literal` has this realm's `Object.prototype`, and a `leaf` is kept encoded. */
-interface Shape {
+export interface Shape {
   readonly kind: 'literal' | 'plain' | 'array' | 'map' | 'set' | 'date' | 'leaf';
   readonly keys: readonly string[];
   /** The total length of the keys. */

@@ -196,10 +196,12 @@ export function restartsAfterErrors({ reports }: FindingsSource): Finding[] {
       level: 'note',
       title: `${counted(times, `${type} restart`)} in the last hour, because ${cause}`,
       text: [
-        'A failure after a state change restarts the worker from its last good state. Messages wait for that, and unmarked fields are reset. One such worker is ',
+        'A failure that can’t be undone in place restarts the worker from its last good state. Messages wait for that, and unmarked fields are reset. One such worker is ',
         worker(name),
         '.',
       ],
-      remedy: ['Check first, and change the state after the last step that can fail.'],
+      remedy: [
+        'Change the state after the last step that can fail. If the cause is an unmarked field, you can add onWorkerUndo() instead.',
+      ],
     }));
 }

@@ -1,4 +1,3 @@
-import type { Timer } from '../../common/runtime/runtime.interface.js';
 import type { Handover } from './state/activation.interface.js';
 import type { WorkerState } from './state/worker-state.js';
 import type { CallScope } from './handlers/call-scope.js';
@@ -9,8 +8,6 @@ import type { ActivationReaders } from './readers/activation-readers.js';
 /** Adds the parts that an activation creates on first use, which the folders below this one can't name. */
 export interface ActivationInternals extends OwningActivation {
   readonly sleep: { readonly isAsleep: boolean; timerEnded(): void } | undefined;
-  /** The instance's timers, which are canceled when it stops. */
-  timers: Set<Timer> | undefined;
   /** True while an `InstanceRestart` is running. The activation keeps its state meanwhile. */
   readonly replacesInstance: boolean;
   /** True if a draining node has run the `sleep` hook, and no message has arrived since. */
@@ -24,8 +21,6 @@ export interface ActivationInternals extends OwningActivation {
   readonly fields: WorkerState | undefined;
   /** The read-only calls, streams, and subscriptions. Set once the worker has a feed or gets one of them. */
   readonly readers: ActivationReaders | undefined;
-  /** True if this activation started with an earlier activation's state. */
-  readonly isRestored: boolean;
   /** True while a worker that is moving here is starting. */
   readonly isArriving: boolean;
   /** True if nothing is running, queued, or unsaved, no move is in progress, and the worker has its lease. */

@@ -7,6 +7,7 @@ import { messageOf } from '../../common/errors/thrown.js';
 import { withTimeout } from '../../common/runtime/with-timeout.js';
 import type { DieReason } from './api/worker-definition.interface.js';
 import type { Handover } from './state/activation.interface.js';
+import { discardAfterMove } from './state/instance-swap.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
 
 /** The shortest life of an instance whose own start has caused the work that then failed. That would be a hot loop. */
@@ -105,7 +106,7 @@ export class InstanceRestart {
     } catch (error) {
       if (!owner.instance || owner.isEnded) throw error;
       owner.lateFailure('end', error);
-      owner.fields?.discardAfterMove();
+      if (owner.fields) discardAfterMove(owner.fields);
       await owner.stopInstance('moved');
     }
     return start('stay');

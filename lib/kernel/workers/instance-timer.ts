@@ -2,12 +2,14 @@
 // overlaps with a handler or a move. An interval is set again only after its run, so runs never pile up.
 import { MAX_TIMER_MS, type Timer } from '../../common/runtime/runtime.interface.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
+import type { WorkerInstance } from './handlers/worker-instance.js';
 import { Message, type RunHandler, type Turn } from './mailbox/message.js';
 
 export type TimerKind = 'setTimeout' | 'setInterval';
 
 export class InstanceTimer implements Turn, Timer {
   private readonly ms: number;
+  private readonly instance: WorkerInstance;
   private timer: Timer | undefined;
 
   /** @throws TypeError, RangeError */
@@ -24,17 +26,18 @@ export class InstanceTimer implements Turn, Timer {
       );
     // A delay that is computed from a deadline can be negative.
     this.ms = Math.max(ms, kind === 'setInterval' ? 1 : 0);
+    this.instance = owner.current;
   }
 
   start(): void {
     const { owner } = this;
-    (owner.timers ??= new Set()).add(this);
+    this.instance.addTimer(this);
     if (!owner.hasStarted) owner.fields?.startHasScheduled(this.ms);
     this.schedule();
   }
 
   cancel(): void {
-    this.owner.timers?.delete(this);
+    this.instance.timers?.delete(this);
     this.timer?.cancel();
   }
 
@@ -49,7 +52,7 @@ export class InstanceTimer implements Turn, Timer {
   }
 
   private get isSet(): boolean {
-    return this.owner.timers?.has(this) === true;
+    return this.instance.timers?.has(this) === true;
   }
 
   private ran(): void {

@@ -65,6 +65,7 @@ import { backlogsOf } from './outbox/backlogs.js';
 import { runSleepHook } from './sleep.js';
 import { hasStrandedMessages } from './stranded-messages.js';
 import type { Slot } from './collections/slots.js';
+import { peekedState } from './state/packed-state.js';
 
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
@@ -415,7 +416,7 @@ export class WorkerHost {
   peekFields(name: string, maxEntryBytes = Infinity): StateBytes | undefined {
     const activation = this.activations.get(name);
     const fields = activation?.isEnded ? undefined : activation?.fields;
-    return fields?.peek(maxEntryBytes);
+    return fields && peekedState(fields, maxEntryBytes);
   }
 
   /**

@@ -25,6 +25,7 @@ export interface WorkerMethods {
   readonly phases: Readonly<Partial<Record<HandoffPhase, string>>>;
   readonly hasCreate: boolean;
   readonly hasStart: boolean;
+  readonly hasUndo: boolean;
   readonly problems: readonly string[];
 }
 
@@ -68,7 +69,14 @@ export function workerMethodsOf(cls: Type<object>): WorkerMethods {
   );
   const phases = Object.fromEntries(HANDOFF_PHASES.map((phase) => [phase, byPhase.get(phase)?.[0]]));
   const has = (hook: string): boolean => typeof prototype[hook] === 'function';
-  return { handlers, phases, hasCreate: has('onWorkerCreate'), hasStart: has('onWorkerStart'), problems };
+  return {
+    handlers,
+    phases,
+    hasCreate: has('onWorkerCreate'),
+    hasStart: has('onWorkerStart'),
+    hasUndo: has('onWorkerUndo'),
+    problems,
+  };
 }
 
 /** Returns a warning for each hook whose method has been replaced by one without the decorator. */

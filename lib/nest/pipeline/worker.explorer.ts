@@ -13,6 +13,7 @@ import type { Advice } from '../../common/runtime/advice.js';
 import type { WorkerDefaults } from './retry-options.js';
 import { archiveOf } from '../../kernel/workers/outbox/archive.js';
 import { courierOf } from '../../kernel/workers/outbox/courier.js';
+import { providerTest } from './provider-test.js';
 
 /** An application's worker definitions, along with their configuration errors and warnings. */
 export interface ExploredWorkers {
@@ -37,7 +38,7 @@ export class WorkerExplorer {
     hasStore = false,
     defaults: WorkerDefaults = {},
   ) {
-    this.compiler = new WorkerCompiler(enhancers, hasStore, defaults);
+    this.compiler = new WorkerCompiler(enhancers, hasStore, defaults, providerTest(discovery));
   }
 
   /** Compiles every `@SwarmWorker` class that is listed in a module's `providers`. */

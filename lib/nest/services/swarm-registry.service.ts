@@ -47,10 +47,8 @@ import type { SkippedMessage } from '../../kernel/workers/api/relay-definitions.
  * - `NodeUnavailableError` if the caller is a worker that may have been replaced by a newer activation, and
  *   it tries to send a message or change the registry.
  *
- * Timers and streams started from a worker's code belong to that worker, so stop them in `@OnHandoff('die')`.
- * Once the worker has moved, their casts and publishes are dropped as duplicates of the new activation's,
- * although their calls still work. For this reason, a service should start its background work in a lifecycle
- * hook, not when a worker first calls it.
+ * Global timers and listeners that a worker has started keep running after it has moved, and their messages are
+ * still sent. Stop them when `worker.signal` is aborted.
  */
 @Injectable()
 export class SwarmRegistry {

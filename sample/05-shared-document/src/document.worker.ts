@@ -2,6 +2,7 @@ import { BadRequestException } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import {
   type OnWorkerStart,
+  type OnWorkerUndo,
   Presence,
   ReadOnly,
   SwarmContext,
@@ -26,7 +27,7 @@ export interface DocumentStatus {
 
 /** One Yjs document. A keystroke saves one small entry, however large the document is. */
 @SwarmWorker({ type: 'document' })
-export class DocumentWorker implements OnWorkerStart {
+export class DocumentWorker implements OnWorkerStart, OnWorkerUndo {
   @SwarmState() private readonly updates = new SwarmList<Uint8Array>();
   /** Sends each update to the editors on every node, once it's saved. */
   @SwarmFeed() readonly edits = new Subject<Uint8Array>();
@@ -38,6 +39,11 @@ export class DocumentWorker implements OnWorkerStart {
   private doc = new Y.Doc();
 
   onWorkerStart(): void {
+    this.load();
+  }
+
+  /** Without this, a failed edit would restart the worker, because the swarm can't look into a `Y.Doc`. */
+  onWorkerUndo(): void {
     this.load();
   }
 

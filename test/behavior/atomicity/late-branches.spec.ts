@@ -32,7 +32,7 @@ function lateBranch() {
   };
 }
 
-it('discards late changes, messages, reminders, and stop()', async () => {
+it('discards late changes, outbox messages, reminders, and stop(), but sends late casts', async () => {
   const { run, swarm, advance, creditsOf, kit, outside } = await startBank();
   const late = lateBranch();
   const refused = run((account, worker) => {
@@ -53,7 +53,7 @@ it('discards late changes, messages, reminders, and stop()', async () => {
   await advance(1);
   expect(outside.hooks).toEqual(['start a', 'waiting 0', expect.stringMatching(/^die failed/), 'start a']);
   await kit.restart();
-  expect(await run(({ cents, credits, notes }) => [cents, credits, notes.size])).toEqual([10, [10], 0]);
+  expect(await run(({ cents, credits, notes }) => [cents, credits, notes.size])).toEqual([14, [10, 4], 0]);
   expect(await creditsOf('b')).toEqual([]);
 });
 

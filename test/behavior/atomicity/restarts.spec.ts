@@ -1,4 +1,4 @@
-// A message that fails after a change gives its worker a new instance, in memory.
+// A failed message that can't be undone in place gives its worker a new instance, in memory.
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import { expect, it, onTestFinished, vi } from 'vitest';

@@ -108,8 +108,8 @@ export abstract class WorkerContext<W = unknown> {
    * Runs `callback` after `ms` milliseconds, as a message to this worker: it waits for its turn, and its changes are saved,
    * or undone and logged if it throws. `cancel()` also stops a timer that is already due.
    *
-   * The timer belongs to this instance. It ends when the worker moves, sleeps, or restarts, even after another handler's
-   * failure, and doesn't keep the worker awake. If it must fire, use `remind()`.
+   * The timer belongs to this instance. It ends when the worker moves, sleeps, or restarts, and
+   * doesn't keep the worker awake. If it must fire, use `remind()`.
    *
    * @throws RangeError if `ms` isn't a number, or is more than 24 days
    */

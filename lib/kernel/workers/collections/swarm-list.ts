@@ -63,7 +63,7 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
    * @throws PayloadTooLargeError if the state would exceed `maxPayloadBytes` or 250,000 entries
    */
   push(...values: Array<T | DeepReadonly<T>>): number {
-    this.#table.append(values);
+    this.#ownTable.forChange.append(values);
     return this.length;
   }
 
@@ -83,7 +83,7 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
    * @throws RangeError if the index is negative or has no entry
    */
   set(index: number, value: T | DeepReadonly<T>): void {
-    this.#table.put(undefined, value, () => this.#slotAt(index));
+    this.#ownTable.forChange.put(undefined, value, () => this.#slotAt(index));
   }
 
   /**
@@ -93,7 +93,7 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
    * @throws TypeError if the value isn't an object, or if `change` is async or returns a value
    */
   update(index: number, change: (value: T) => undefined | void): void {
-    this.#table.update(this.#slotAt(index), change);
+    this.#ownTable.forChange.update(this.#slotAt(index), change);
   }
 
   /**
@@ -103,18 +103,18 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
    */
   removeAt(index: number): DeepReadonly<T> {
     const slot = this.#slotAt(index);
-    this.#table.remove(slot);
+    this.#ownTable.forChange.remove(slot);
     return this.#table.valueOf(slot) as DeepReadonly<T>;
   }
 
   /** Removes the values that `matches` accepts, in linear time, and returns their number. */
   removeWhere(matches: (value: DeepReadonly<T>, index: number) => unknown): number {
-    return this.#table.removeWhere((slot, index) => matches(this.#read(slot), index));
+    return this.#ownTable.forChange.removeWhere((slot, index) => matches(this.#read(slot), index));
   }
 
   /** Replaces all values, or none if it throws. It throws the same errors as `push()`, and saves every entry again. */
   replaceAll(values: Iterable<T | DeepReadonly<T>>): void {
-    this.#table.replaceAll([...values].map((value) => [undefined, value]));
+    this.#ownTable.forChange.replaceAll([...values].map((value) => [undefined, value]));
   }
 
   /** Returns a deep, mutable copy of the values. */
@@ -124,7 +124,7 @@ export class SwarmList<T> implements Iterable<DeepReadonly<T>> {
 
   /** Removes all entries. */
   clear(): void {
-    this.#table.clear();
+    this.#ownTable.forChange.clear();
   }
 
   /** Iterates over the values, first to last. If the list changes meanwhile, no entry that stays in it is skipped. */

@@ -48,7 +48,7 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
    * @throws PayloadTooLargeError if the state would exceed `maxPayloadBytes` or 250,000 entries
    */
   set(key: K, value: V | DeepReadonly<V>): this {
-    const table = this.#table;
+    const table = this.#ownTable.forChange;
     this.#assertKey(key);
     // Like a `Map`, treat -0 as 0.
     table.put(key === 0 ? 0 : key, value, () => table.slots.get(key));
@@ -62,7 +62,7 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
    * @throws TypeError if the value isn't an object, or if `change` is async or returns a value
    */
   update(key: K, change: (value: V) => undefined | void): void {
-    const table = this.#table;
+    const table = this.#ownTable.forChange;
     const slot = table.slots.get(key);
     if (!slot)
       throw new RangeError(`${table.place} has no entry ${describeValue(key)} to update; add it with set()`);
@@ -72,13 +72,13 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
   /** Removes an entry. Returns true if there was one. */
   delete(key: K): boolean {
     const slot = this.#table.slots.get(key);
-    if (slot) this.#table.remove(slot);
+    if (slot) this.#ownTable.forChange.remove(slot);
     return slot !== undefined;
   }
 
   /** Removes the entries that `matches` accepts, and returns their number. */
   removeWhere(matches: (value: DeepReadonly<V>, key: K) => unknown): number {
-    const table = this.#table;
+    const table = this.#ownTable.forChange;
     return table.removeWhere((slot) => matches(table.read(slot) as DeepReadonly<V>, slot.key as K));
   }
 
@@ -88,7 +88,7 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
     const list = [...entries];
     const unique = new Map(list);
     for (const key of unique.keys()) this.#assertKey(key);
-    this.#table.replaceAll([...unique]);
+    this.#ownTable.forChange.replaceAll([...unique]);
   }
 
   /** Returns a deep, mutable copy of the entries. */
@@ -99,7 +99,7 @@ export class SwarmMap<K extends string | number, V> implements Iterable<[K, Deep
 
   /** Removes all entries. */
   clear(): void {
-    this.#table.clear();
+    this.#ownTable.forChange.clear();
   }
 
   /** Calls `visit` for each entry, in insertion order. */

@@ -56,7 +56,7 @@ export function encodeState(codec: PayloadCodec, state: StateToEncode): StateByt
 /** Takes over from `encodeState` for a worker that has had a large state. */
 export class LargeStateEncoder {
   private encodings = 0;
-  private images: StateImages | undefined;
+  images: StateImages | undefined;
   /** The reminders that `images` has seen last. */
   private reminders: readonly unknown[] | undefined;
 

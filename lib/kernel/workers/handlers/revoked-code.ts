@@ -4,21 +4,22 @@
 import { NodeUnavailableError } from '../../../common/errors/index.js';
 import { scopeStorage } from './call-scope.js';
 import type { OwningActivation } from './owning-activation.interface.js';
+import type { WorkerInstance } from './worker-instance.js';
 
 /**
  * Returns true if a change through one of an instance's objects must have no effect. If the calling code has outlived
  * a failed handler, discards the instance first.
- *
- * @param generation that of the instance
  */
-export function isRevoked(owner: OwningActivation, generation: number | undefined): boolean {
-  const { fields } = owner;
-  if (generation !== owner.generation || fields?.isDiscarded) return true;
-  if (!fields?.hasHadFailure) return false;
-  const scope = scopeStorage.getStore();
-  if (scope?.failedIn !== owner || scope.generation !== generation) return false;
-  fields.leftoverActs();
+export function isRevoked(owner: OwningActivation, instance: WorkerInstance): boolean {
+  if (instance.phase === 'discarded' || instance.phase === 'replaced') return true;
+  if (!instance.hasHadFailure || !isLeftover(instance)) return false;
+  owner.fields!.leftoverActs();
   return true;
+}
+
+/** True if the calling code has outlived a failed handler of a live instance. */
+export function isLeftover(instance: WorkerInstance): boolean {
+  return instance.phase === 'live' && scopeStorage.getStore()?.failedIn === instance;
 }
 
 /** Returns the error for a handler whose instance was discarded before it had finished. */

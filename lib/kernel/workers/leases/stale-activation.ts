@@ -29,7 +29,7 @@ export interface ActivationStatus {
  *
  * - `registerLocal` objects are never stale, because they're bound to their process.
  * - Without a quorum strategy, an activation is stale once it loses a name conflict. After a move, only its
- *   casts are rejected: they come from a leftover timer, and the new activation runs the same timer.
+ *   casts are rejected: they come from a method or a task that the new activation may run again.
  * - With a quorum strategy, an activation is also stale after a move, after it has fully stopped, and while
  *   it has no lease.
  *

@@ -12,6 +12,7 @@ import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { ReleaseBarrier } from './release-barrier.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { SendCast } from '../revisions/held-cast.js';
+import type { WorkerInstance } from '../handlers/worker-instance.js';
 
 /** What all readers of one activation share. */
 export interface ReadParts {
@@ -56,8 +57,8 @@ export class ReadOnlyRun implements ActingWorker {
     return true;
   }
 
-  get generation(): number | undefined {
-    return this.parts.owner.generation;
+  get current(): WorkerInstance {
+    return this.parts.owner.current;
   }
 
   get context(): WorkerContext {
@@ -92,7 +93,7 @@ export class ReadOnlyRun implements ActingWorker {
     try {
       parts.observer?.dispatching(owner.name, definition.type, owner.fence, now);
       const payload = 'bytes' in body ? parts.codec.decode(body.bytes) : body.value;
-      result = this.messageContext.run(this.scope, handler.invoke, owner.instance!, payload);
+      result = this.messageContext.run(this.scope, handler.invoke, owner.current.object!, payload);
     } catch (error) {
       return this.threw(error, done);
     }

@@ -3,7 +3,8 @@
 import { placeOf, type StateField } from '../api/worker-definition.interface.js';
 import { tableOf } from '../collections/entry-table.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
-import { isRevoked } from '../handlers/revoked-code.js';
+import { isLeftover, isRevoked } from '../handlers/revoked-code.js';
+import type { WorkerInstance } from '../handlers/worker-instance.js';
 import { assertStateAccess } from '../tasks/task-scope.js';
 
 /** The property of an instance that leads its accessors to the values of its state fields. */
@@ -11,7 +12,7 @@ const GUARDED = Symbol('swarm.guarded');
 
 interface Guard {
   readonly owner: OwningActivation;
-  readonly generation: number | undefined;
+  readonly instance: WorkerInstance;
   values: Record<PropertyKey, unknown>;
   /** True once `values` is no longer the worker's state. */
   isReleased?: true;
@@ -44,7 +45,7 @@ export function canGuardStateFields({ hosted }: OwningActivation, instance: obje
 export function guardStateFields(owner: OwningActivation, instance: object, inherited?: object): object {
   const { type, fields = [] } = owner.hosted.definition;
   const values = (inherited ?? {}) as Guard['values'];
-  const guard: Guard = { owner, generation: owner.generation, values };
+  const guard: Guard = { owner, instance: owner.current, values };
   Object.defineProperty(instance, GUARDED, { configurable: true, value: guard });
   for (const field of fields) {
     const { key } = field;
@@ -68,24 +69,25 @@ export function releaseStateFields(instance: object): void {
   guard.isReleased = true;
 }
 
-function accessorOf({ key }: StateField, place: string): PropertyDescriptor {
+function accessorOf(field: StateField, place: string): PropertyDescriptor {
+  const { key, isHidden } = field;
   return {
     configurable: true,
     enumerable: true,
     get(this: GuardedInstance) {
       const guard = this[GUARDED];
-      const { owner, generation } = guard;
+      const { owner, instance } = guard;
       assertStateAccess(owner, place);
       const value = guard.values[key];
-      // Reading a primitive changes nothing, and a collection checks each use.
-      const isMutable = typeof value === 'object' && value !== null && !tableOf(value);
-      return isMutable && isRevoked(owner, generation) ? guard.values[key] : value;
+      if (!instance.hasHadFailure || typeof value !== 'object' || value === null || isHidden) return value;
+      // A collection checks each change itself.
+      return isLeftover(instance) && !tableOf(value) ? owner.fields!.copyForLeftover(field) : value;
     },
     set(this: GuardedInstance, value: unknown) {
       const guard = this[GUARDED];
       assertStateAccess(guard.owner, place);
       // A worker that is ending keeps its instance, so a leftover's write has to be ignored.
-      if (!isRevoked(guard.owner, guard.generation) || guard.isReleased) guard.values[key] = value;
+      if (!isRevoked(guard.owner, guard.instance) || guard.isReleased) guard.values[key] = value;
     },
   };
 }

@@ -13,7 +13,7 @@ const WRITER_LENGTH = 8;
  * @throws TypeError unless exactly the fields with `@SwarmOutput()` hold a `TaskOutput`, or if a saved value isn't one
  */
 export function bindOutputs(owner: OwningActivation, instance: object): void {
-  const { generation } = owner;
+  const { current } = owner;
   const { definition, parts } = owner.hosted;
   for (const field of definition.fields ?? []) {
     const log = outputLogOf(Reflect.get(instance, field.key));
@@ -28,9 +28,9 @@ export function bindOutputs(owner: OwningActivation, instance: object): void {
       );
     log.owner = {
       // During a network partition, two nodes can issue the same fencing token.
-      writer: hashOf(parts.services.node, owner.fence, generation ?? 0).slice(0, WRITER_LENGTH),
+      writer: hashOf(parts.services.node, owner.fence, current.generation ?? 0).slice(0, WRITER_LENGTH),
       assertAccess: () => assertStateAccess(owner, place),
-      isRevoked: () => isRevoked(owner, generation),
+      isRevoked: () => isRevoked(owner, current),
       now: () => parts.runtime.now(),
       after: (ms, task) => parts.runtime.after(ms, task),
     };

@@ -229,12 +229,11 @@ describe("a worker's outgoing messages and registry changes", () => {
     }
   });
 
-  it("are rejected if they're casts from a leftover timer after a move, even without leases", async () => {
+  it("are sent if they're casts from a leftover timer", async () => {
     const mayCast = (): boolean => whyUnsent() === undefined;
     for (const reason of REASONS) {
       // These reasons reject every effect.
       if (reason === 'conflict' || reason === 'no-quorum') continue;
-      const hasMoved = reason === 'moved' || reason === 'drained';
       const said: unknown[] = [];
       const tidying = gate();
       const late = gate();
@@ -265,7 +264,7 @@ describe("a worker's outgoing messages and registry changes", () => {
       expect(said, reason).toEqual([
         ['timer', true, BOTH],
         ['dying', true],
-        ['timer', !hasMoved, BOTH],
+        ['timer', true, BOTH],
         ['left by die', true],
       ]);
     }

@@ -112,5 +112,5 @@ describe('a worker that moves before its last revision is saved', () => {
 it("undoes a handler's cast if its changes can't be serialized", async () => {
   const { handle, outcome } = await casting();
   await handle('spoil', 0);
-  expect(await outcome()).toEqual({ sent: ['die'], dropped: [] });
+  expect(await outcome()).toEqual({ sent: [], dropped: [] });
 });
