@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import {
   DurableTask,
+  ReadOnly,
   StepFailedError,
   type StepContext,
   type SwarmContext,
@@ -142,6 +143,15 @@ describe('keeps the instance', () => {
     await run((shop) => [sell(), shop.byId.get('a').sold++]);
     await kit.restart();
     expect(await kit.ref.call('sell')).toBe(3);
+  });
+
+  it("and the state's objects, if the message has only replaced them by equal ones", async () => {
+    const { kit, run } = await open((shop) => (shop.byId = new Map([['a', shop.seats[0]]])));
+    await expect(
+      run((shop) => [(shop.seats = shop.seats.map((seat) => ({ ...seat }))), decline()]),
+    ).rejects.toThrow();
+    await run((shop) => shop.byId.get('a').sold++);
+    expect([await kit.ref.call('sell'), script.starts]).toEqual([2, 1]);
   });
 
   it('and its timers', async () => {
@@ -281,5 +291,81 @@ describe('code that a failed handler has left running', () => {
     onData();
     await kit.advance(0);
     expect(await kit.registry.ref('other', Shop).call('sell')).toBe(2);
+  });
+});
+
+describe('after a refusal,', () => {
+  @SwarmWorker()
+  class Cart {
+    @SwarmState() coupon?: string;
+    @SwarmState() readonly prices = new Map([1, 2, 3, 4].map((id) => [id, 10]));
+    @SwarmState() readonly ids = [1, 2, 3, 4];
+
+    @MessagePattern()
+    edit(steps: string[]) {
+      for (const step of steps) {
+        if (step === 'refuse') decline();
+        else if (step === 'delete') delete this.coupon;
+        else if (step === 'add') this.prices.set(9, this.ids.push(9));
+        else if (step === 'change') this.prices.set(1, this.ids.pop()!);
+        else if (step === 'remove') this.prices.delete(1);
+        else this.coupon = step;
+      }
+      return this.coupon;
+    }
+
+    @ReadOnly()
+    @MessagePattern()
+    async *export() {
+      const ids = this.ids.values();
+      for (const id of this.prices.keys()) {
+        yield [id, ids.next().value];
+        await reading.promise;
+      }
+      yield* ids;
+    }
+  }
+  let reading = promiseWithResolvers<void>();
+
+  async function openCart() {
+    const kit = await createTestWorker(Cart, { name: 'cart', logger: false });
+    onTestFinished(() => kit.close());
+    return { kit, edit: (...steps: string[]) => kit.ref.call('edit', steps).catch(() => 'refused') };
+  }
+
+  it('a field that a handler deletes is still saved and undone', async () => {
+    const { kit, edit } = await openCart();
+    const replies = [];
+    for (const steps of [
+      ['A'],
+      ['B', 'refuse'],
+      ['delete', 'refuse'],
+      [],
+      ['delete'],
+      ['restart'],
+      ['delete', 'C'],
+      ['restart'],
+    ])
+      replies.push(await (steps[0] === 'restart' ? kit.restart().then(() => edit()) : edit(...steps)));
+    expect(replies).toEqual(['A', 'refused', 'refused', 'A', undefined, undefined, 'C', 'C']);
+  });
+
+  it.each([
+    ['add', '1,1,2,2,3,3,4,4'],
+    ['change', '1,1,2,2,3,3,4,4'],
+    ['remove', '1,1,NodeUnavailableError'],
+  ])('an open stream has no wrong item: %s', async (step, expected) => {
+    reading = promiseWithResolvers();
+    const { kit, edit } = await openCart();
+    const items: unknown[] = [];
+    try {
+      for await (const item of kit.ref.stream('export')) {
+        if (items.push(item) === 1) await edit(step, 'refuse');
+        reading.resolve();
+      }
+    } catch (error) {
+      items.push((error as Error).name);
+    }
+    expect(String(items)).toBe(expected);
   });
 });

@@ -16,7 +16,7 @@ import { unmarkedChangeSince, type UnmarkedFields, unmarkedFieldsOf } from './un
 export interface InstanceBefore {
   /** Not set if the class has `onWorkerUndo`. */
   readonly unmarked: UnmarkedFields | undefined;
-  /** The image of each plain field, which has its very objects. Not set if the restart is certain. */
+  /** The image of each plain field, which has its very objects. Not set if nothing else may have those. */
   readonly images: readonly Slots[] | undefined;
   readonly timerCount: number;
   readonly pendingTimers: number;
@@ -24,7 +24,7 @@ export interface InstanceBefore {
 
 /** Returns `undefined` if nothing but the state fields can refer to the state's objects, and there's nothing to compare. */
 export function instanceBefore(
-  { hosted, current }: OwningActivation,
+  { hosted, current, readers }: OwningActivation,
   serializer: FieldSerializer,
   snapshot: Snapshot,
 ): InstanceBefore | undefined {
@@ -33,12 +33,17 @@ export function instanceBefore(
   const { timerCount = 0, timers } = current;
   const pendingTimers = timers?.size ?? 0;
   const mayBeReferenced =
-    (start ?? onCreate ?? end ?? stay ?? undo) || pendingTimers > 0 || unmarked?.mayReferToState;
+    (start ?? onCreate ?? end ?? stay ?? undo) ||
+    pendingTimers > 0 ||
+    // A listener or a subscriber may have one of the objects, and so may a read-only stream.
+    (current.context?.hasSignal ?? false) ||
+    readers?.isReading ||
+    unmarked?.mayReferToState ||
+    unmarked?.opaque !== undefined;
   if (!mayBeReferenced && !unmarked) return undefined;
-  const needsImages = mayBeReferenced && unmarked?.opaque === undefined;
   return {
     unmarked,
-    images: needsImages ? imagesOf(hosted, serializer, snapshot) : undefined,
+    images: mayBeReferenced ? imagesOf(hosted, serializer, snapshot) : undefined,
     timerCount,
     pendingTimers,
   };
@@ -78,9 +83,11 @@ export function undoInPlace(
   if (unmarked?.opaque !== undefined) return unmarked.changeUntil(unmarked);
   try {
     // Copies are safer if nothing else has the objects, because a branch of the handler may still have one.
-    if (!images) serializer.restore(snapshot);
-    else if (revert(serializer, images).hasMetFrozen && hasChangedEntries)
+    const reverted = images ? revert(serializer, images) : void serializer.restore(snapshot);
+    if (reverted?.hasMetFrozen && hasChangedEntries)
       return 'it may have put an object of a plain field into a collection, which has frozen it';
+    if (reverted?.hasReordered && owner.readers?.isReading)
+      return 'it deleted from a Map or a Set, over which a @ReadOnly() stream may be iterating';
     if (serializer.differsFrom(snapshot))
       return "it changed bytes or a field with pack, which can't be undone in place";
     // An unmarked field may hold objects of the state, so it's compared only now.
@@ -100,9 +107,13 @@ export function undoInPlace(
   }
 }
 
+/** For a message that has changed no value. Returns true if it had replaced objects by equal ones, which this takes back. */
+export function hasReplacedObjects(serializer: FieldSerializer, before: InstanceBefore | undefined): boolean {
+  return before?.images !== undefined && revert(serializer, before.images).hasChanged;
+}
+
 function revert({ instance, ownFields }: FieldSerializer, images: readonly Slots[]): ImageRevert {
   const reverting = new ImageRevert();
-  for (const [at, slots] of images.entries())
-    Reflect.set(instance, ownFields[at]!.key, slots.length > 1 ? reverting.run(slots) : slots[0]);
+  for (const [at, slots] of images.entries()) reverting.run(instance, ownFields[at]!.key, slots);
   return reverting;
 }

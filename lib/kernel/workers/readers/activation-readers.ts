@@ -34,6 +34,12 @@ export class ActivationReaders implements ReadMailboxParts {
     return this.topics.size > 0 || this.streams.size > 0 || mailbox.isBusy || mailbox.size > 0;
   }
 
+  /** True if a read-only handler is streaming. Unlike a call, it can't run again after a rollback. */
+  get isReading(): boolean {
+    for (const { scope } of this.streams) if (scope?.isRunning && scope.actor.isReadOnly) return true;
+    return false;
+  }
+
   openStream(request: Message, channelId: number): Message | undefined {
     const { owner, barrier, streams } = this;
     const { services, mayStream } = owner.hosted.parts;

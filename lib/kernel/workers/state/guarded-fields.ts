@@ -6,6 +6,7 @@ import type { OwningActivation } from '../handlers/owning-activation.interface.j
 import { isLeftover, isRevoked } from '../handlers/revoked-code.js';
 import type { WorkerInstance } from '../handlers/worker-instance.js';
 import { assertStateAccess } from '../tasks/task-scope.js';
+import { REFRESH } from '../fields/field-serializer.js';
 
 /** The property of an instance that leads its accessors to the values of its state fields. */
 const GUARDED = Symbol('swarm.guarded');
@@ -47,6 +48,10 @@ export function guardStateFields(owner: OwningActivation, instance: object, inhe
   const values = (inherited ?? {}) as Guard['values'];
   const guard: Guard = { owner, instance: owner.current, values };
   Object.defineProperty(instance, GUARDED, { configurable: true, value: guard });
+  Object.defineProperty(values, REFRESH, {
+    configurable: true,
+    value: repairGuards.bind(instance as GuardedInstance),
+  });
   for (const field of fields) {
     const { key } = field;
     if (inherited && field.isHidden) continue;
@@ -59,6 +64,17 @@ export function guardStateFields(owner: OwningActivation, instance: object, inhe
     Object.defineProperty(instance, key, accessors.get(field)!);
   }
   return values;
+}
+
+/** `delete this.field` removes a field's accessor. This takes over what the instance has now, and puts the accessor back. */
+function repairGuards(this: GuardedInstance, plainFields: readonly StateField[]): void {
+  for (const field of plainFields) {
+    const { key } = field;
+    const accessor = accessors.get(field);
+    if (!accessor || field.isHidden || Object.getOwnPropertyDescriptor(this, key)?.get) continue;
+    this[GUARDED].values[key] = Reflect.get(this, key);
+    Object.defineProperty(this, key, accessor);
+  }
 }
 
 /** Gives a discarded instance its own object for the values, if it has accessors. */
