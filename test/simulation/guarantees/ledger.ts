@@ -117,12 +117,7 @@ export function classesOf(plan: Plan, node: Node, outside: Outside): Type[] {
 
     /** What the other branches of a handler do, usually after it has thrown. */
     lateEffects(id: number): Array<() => void> {
-      return [
-        () => this.reminder(id),
-        () => this.registry.ref(this.worker.name, 'Ledger').cast('put', id),
-        ...(this.job ? [() => this.task(id)] : []),
-        () => this.put(id),
-      ];
+      return [() => this.reminder(id), ...(this.job ? [() => this.task(id)] : []), () => this.put(id)];
     }
 
     async slowPut(id: number): Promise<void> {

@@ -106,7 +106,7 @@ export function lateBranches(seed: number): Promise<Outcome> {
   });
 }
 
-/** Each kind of rollback replaces the objects in a worker's index, while further calls are queued. */
+/** Each kind of rollback keeps the objects in a worker's index, while further calls are queued. */
 export function indexedState(seed: number): Promise<Outcome> {
   let [starts, steps] = [0, 0];
   const providers = (node: Node): Type[] => {
@@ -158,18 +158,18 @@ export function indexedState(seed: number): Promise<Outcome> {
   };
   return play(seed, providers, async ({ world, swarm, check }) => {
     await swarm.register(NAME, 'Game');
-    const restarts = {
-      'another field': 1,
-      step: 0,
-      change: 1,
-      removal: 1,
-      assignment: 1,
-      serialization: 1,
-      update: 1,
-      reminder: 1,
-    };
+    const failures = [
+      'another field',
+      'step',
+      'change',
+      'removal',
+      'assignment',
+      'serialization',
+      'update',
+      'reminder',
+    ];
     let coins = 0;
-    for (const [how, expected] of Object.entries(restarts)) {
+    for (const how of failures) {
       starts = 0;
       const failed = replyOf(swarm.call(NAME, 'fail', how));
       const queued = swarm.call(NAME, 'add', undefined, { idempotencyKey: how });
@@ -177,9 +177,8 @@ export function indexedState(seed: number): Promise<Outcome> {
       await world.sleep(200);
       await swarm.call(NAME, 'add');
       check(`P9: the coins after "${how}"`, await swarm.call(NAME, 'read'), (coins += 2));
-      check(`the restarts after "${how}"`, starts, expected);
+      check(`the restarts after "${how}"`, starts, 0);
     }
-    // The restart holds the delivery, so it can't wait for that step.
     for (let round = 0; round < 10; round++) {
       if (round >= 5) await swarm.call(NAME, 'fail', 'brief');
       await swarm.call(NAME, 'fail', 'delivery');
@@ -194,7 +193,7 @@ export function indexedState(seed: number): Promise<Outcome> {
   });
 }
 
-/** A timer announces a change during a handler that is rolled back, and another while the worker waits for its restart. */
+/** A timer announces a change during a handler that is rolled back, and another afterward. */
 export function announcingTimers(seed: number): Promise<Outcome> {
   const heard: number[] = [];
   const providers = (node: Node): Type[] => {
@@ -240,12 +239,8 @@ export function announcingTimers(seed: number): Promise<Outcome> {
     await world.sleep(10);
     await replyOf(swarm.call(NAME, 'refuse'));
     await world.sleep(2_000);
-    check('P9: the saved and the announced lines', [await swarm.call(NAME, 'read'), heard], [[1], [1]]);
-    check(
-      'a report of the drop',
-      world.story.some((line) => line.includes('was dropped')),
-      true,
-    );
+    check('the saved lines', await swarm.call(NAME, 'read'), [1, 200]);
+    check('the announced lines', heard, [1, 100, 200]);
   });
 }
 
@@ -278,7 +273,7 @@ export function refusalInEnding(seed: number): Promise<Outcome> {
     await world.sleep(30);
     await swarm.unregister(NAME);
     await world.sleep(1_000);
-    check('the reply and the casts', [await reply, heard], [REFUSED, []]);
+    check('the reply and the casts', [await reply, heard], [REFUSED, [110]]);
   });
 }
 

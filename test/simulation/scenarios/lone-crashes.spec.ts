@@ -151,5 +151,5 @@ it("doesn't delay the exit of a node that has a peer", async () => {
 it('leaves a store that the previous release opens', async () => {
   const { call, block } = await startLamps({ isReleased: (index) => index === 2 });
   await block();
-  expect(await call('bad', 'read')).toBe(1);
+  expect([await call('good', 'read'), await call('bad', 'read')]).toEqual([1, BLOCKED]);
 });

@@ -11,9 +11,9 @@ import { expectClean } from './expect-clean.js';
 
 it("discards what a rolled-back handler's other branches do", () => expectClean(2, lateBranches));
 
-it("rebuilds a worker's index after each kind of failure", () => expectClean(2, indexedState));
+it("keeps a worker's index after each kind of failure", () => expectClean(2, indexedState));
 
-it("drops a timer's cast if a rollback has discarded its change", () => expectClean(2, announcingTimers));
+it("sends a timer's cast even if a rollback has undone its change", () => expectClean(2, announcingTimers));
 
 it('rolls back a handler whose worker is being unregistered', () => expectClean(2, refusalInEnding));
 

@@ -102,14 +102,14 @@ describe.each([
     expect(await isSold()).toBe(true);
   });
 
-  it("a move drops a timer's cast and never settles its save(), if it leaves their change behind", async () => {
+  it("a move sends a timer's cast, but never settles its save(), if it leaves their change behind", async () => {
     const { swarm, seen, auctions, sell, isSold, beginMove, inTimer } = await twoNodes(hasDatabase);
     await beginMove();
     inTimer(sell);
     const saving = inTimer(() => auctions[0]!.worker.save());
     await swarm.advance(60_000);
     expect([await isPending(saving), await isSold()]).toEqual([true, false]);
-    expect(seen).toMatchObject({ shipped: 0, dropped: 1 });
+    expect(seen).toMatchObject({ shipped: 1, dropped: 0 });
   });
 
   it("a move lets a timer's cast through, if the state hasn't changed", async () => {
