@@ -10,6 +10,7 @@ import { nodeName } from './text/words.js';
 import { taskDetailsOf } from '../kernel/monitoring/task-details.js';
 import type { SavedReminder } from '../stores/index.js';
 import { summariesOf } from '../kernel/workers/tasks/task-summary.js';
+import { visibleGroups } from '../kernel/workers/api/name-rules.js';
 
 const SHOWN_REMINDERS = 20;
 
@@ -53,7 +54,7 @@ export function sleepingName(
   const tasks = summariesOf(saved);
   return {
     ...sleepingHit({ name, type }),
-    groups,
+    groups: visibleGroups(groups),
     fence,
     answer: owner === undefined ? ['Asleep'] : ['Asleep. It will wake on ', node(owner)],
     why: ['The next message, reminder, or task wakes this worker and restores its state.'],

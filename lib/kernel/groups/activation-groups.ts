@@ -6,6 +6,8 @@ import type { Row } from '../registry/row.js';
 import { type CallScope, scopeStorage } from '../workers/handlers/call-scope.js';
 import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
 import type { GroupServices } from '../workers/handlers/worker-services.interface.js';
+import { RESIDENTS } from '../workers/api/name-rules.js';
+import type { BackgroundWork } from '../workers/handlers/worker-services.interface.js';
 
 /** What an activation that has changed its groups since its start has to remember. */
 interface History {
@@ -40,8 +42,9 @@ export class ActivationGroups implements GroupServices {
     this.failures++;
   }
 
-  isMember(name: string): boolean {
-    return Boolean(this.parts.rows.get(name)?.groups.length);
+  staysAwake(name: string): boolean {
+    const row = this.parts.rows.get(name);
+    return row !== undefined && (row.groups.length > 0 || row.staysAwake);
   }
 
   /** True if the worker's running activation has joined or left a group since its start. */
@@ -64,6 +67,16 @@ export class ActivationGroups implements GroupServices {
     this.changeOwn(worker, row, group, joins);
     if (!worker.runsHandler) worker.fields?.saveSoon();
     return this.announceOwn(worker, row);
+  }
+
+  setBackgroundWork(name: string, work: BackgroundWork): void {
+    const { rows } = this.parts;
+    const row = rows.get(name);
+    if (!row) return;
+    const joins = work === 'resident';
+    rows.setStaysAwake(row, work === 'awake');
+    if (row.groups.includes(RESIDENTS) !== joins)
+      void scopeStorage.run(undefined, () => this.change(name, RESIDENTS, joins));
   }
 
   keep(name: string): void {

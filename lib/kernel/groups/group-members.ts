@@ -3,6 +3,7 @@
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { Row } from '../registry/row.js';
 import type { SleepingMembers } from './sleeping-members.js';
+import { visibleGroups } from '../workers/api/name-rules.js';
 
 /** The limits of the held messages, which equal those of the messages that wait for a worker. */
 const MAX_HELD = 100_000;
@@ -71,7 +72,7 @@ export class GroupMembers {
 
   groupNames(): string[] {
     const sleeping = this.sleeping.groupNames().filter((group) => this.of(group).length > 0);
-    return [...new Set([...this.parts.index.groupNames(), ...sleeping])];
+    return [...visibleGroups([...new Set([...this.parts.index.groupNames(), ...sleeping])])];
   }
 
   /** If a worker runs twice, as after a pause, the older row is visible, but the newer one has the current groups. */

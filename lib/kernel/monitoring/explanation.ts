@@ -4,6 +4,7 @@ import { blockedError, describeCrashes } from '../registry/blocked-worker.js';
 import type { Row } from '../registry/row.js';
 import type { MonitoredNode } from './monitored-node.interface.js';
 import type { PlacementExplanation } from './placement-explanation.interface.js';
+import { visibleGroups } from '../workers/api/name-rules.js';
 
 export function explain(parts: MonitoredNode, name: string): PlacementExplanation {
   const { index, placements, history } = parts;
@@ -33,7 +34,7 @@ export function explain(parts: MonitoredNode, name: string): PlacementExplanatio
     type: row.type,
     node: row.node,
     fence: row.fence,
-    groups: row.groups,
+    groups: visibleGroups(row.groups),
     pinned: row.isPinned,
     owner,
     misplaced: row.node !== owner,

@@ -2,6 +2,8 @@
 // listeners, and adding a listener doesn't scan the registry.
 import type { RegistryEvent } from '../../common/events/index.js';
 import type { Row } from './row.js';
+import { visibleGroups } from '../workers/api/name-rules.js';
+import { isSameList } from '../../common/collections/same-list.js';
 
 export class RegistryWatch {
   private readonly listeners = new Set<(event: RegistryEvent) => void>();
@@ -38,7 +40,11 @@ export class RegistryWatch {
     if (row?.isListed) {
       this.lastShown.delete(name);
       const event = eventOf(before ? 'updated' : 'registered', row);
-      if (before?.node === event.node && before.fence === event.fence && before.groups === event.groups)
+      if (
+        before?.node === event.node &&
+        before.fence === event.fence &&
+        isSameList(before.groups, event.groups)
+      )
         return;
       this.emit(event);
     } else if (shown && !row) {
@@ -62,5 +68,5 @@ function eventOf(
   type: RegistryEvent['type'],
   { name, type: workerType, node, fence, groups }: Row,
 ): RegistryEvent {
-  return { type, name, workerType, node, fence, groups };
+  return { type, name, workerType, node, fence, groups: visibleGroups(groups) };
 }

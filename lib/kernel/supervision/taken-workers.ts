@@ -34,8 +34,8 @@ export class TakenWorkers {
 
   constructor(private readonly parts: TakenWorkersParts) {}
 
-  add({ name, type, isOnDemand }: Row): void {
-    const maySleep = idleMsOf(this.parts.host.definition(type), isOnDemand) !== undefined;
+  add({ name, type, isOnDemand, staysAwake }: Row): void {
+    const maySleep = !staysAwake && idleMsOf(this.parts.host.definition(type), isOnDemand) !== undefined;
     this.names.set(name, { maySleep, failures: 0, wakeAt: -Infinity });
   }
 

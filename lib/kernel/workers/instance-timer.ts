@@ -4,10 +4,14 @@ import { MAX_TIMER_MS, type Timer } from '../../common/runtime/runtime.interface
 import type { ActivationInternals } from './activation-internals.interface.js';
 import type { WorkerInstance } from './handlers/worker-instance.js';
 import { Message, type RunHandler, type Turn } from './mailbox/message.js';
+import { backgroundWorkChanged } from './background-work.js';
+import type { PendingTimer } from './handlers/worker-instance.js';
+import { scopeStorage } from './handlers/call-scope.js';
 
 export type TimerKind = 'setTimeout' | 'setInterval';
 
-export class InstanceTimer implements Turn, Timer {
+export class InstanceTimer implements Turn, PendingTimer {
+  dueAt = Infinity;
   private readonly ms: number;
   private readonly instance: WorkerInstance;
   private timer: Timer | undefined;
@@ -29,15 +33,22 @@ export class InstanceTimer implements Turn, Timer {
     this.instance = owner.current;
   }
 
+  get shape(): string {
+    return `${this.kind} ${this.ms}`;
+  }
+
   start(): void {
-    const { owner } = this;
-    this.instance.addTimer(this);
+    const { owner, instance } = this;
+    instance.addTimer(this);
+    backgroundWorkChanged(owner, instance);
     if (!owner.hasStarted) owner.fields?.startHasScheduled(this.ms);
-    this.schedule();
+    // Otherwise, a timer that keeps failing would starve the slower ones, because each restart would set them back.
+    const earlier = instance.earlierTimers?.get(this.shape)?.pop();
+    this.schedule(earlier && Math.max(0, earlier.dueAt - owner.hosted.parts.runtime.calendar.now()));
   }
 
   cancel(): void {
-    this.instance.timers?.delete(this);
+    if (this.instance.timers?.delete(this)) backgroundWorkChanged(this.owner, this.instance);
     this.timer?.cancel();
   }
 
@@ -47,7 +58,11 @@ export class InstanceTimer implements Turn, Timer {
     if (kind === 'setTimeout') this.cancel();
     owner.mailbox.nameHandler(kind);
     const message = Message.toSelf(owner.name, owner.hosted.parts.services.node, kind);
-    const running = run({ accepts: 'event', invoke: () => callback() }, message);
+    const invoke = (): unknown => {
+      scopeStorage.getStore()!.isTimer = true;
+      return callback();
+    };
+    const running = run({ accepts: 'event', invoke }, message);
     return running ? running.then(() => this.ran()) : this.ran();
   }
 
@@ -60,11 +75,12 @@ export class InstanceTimer implements Turn, Timer {
     this.schedule();
   }
 
-  private schedule(): void {
+  private schedule(ms = this.ms): void {
     if (!this.isSet) return;
     const { name, mailbox, hosted } = this.owner;
     const { runtime, services, mayRunTasks } = hosted.parts;
-    this.timer = runtime.calendar.after(this.ms, () => {
+    this.dueAt = runtime.calendar.now() + ms;
+    this.timer = runtime.calendar.after(ms, () => {
       if (!mayRunTasks()) return;
       // The node's mailboxes can be out of memory.
       if (!mailbox.push(Message.placeholder(name, services.node, this))) this.schedule();

@@ -63,7 +63,7 @@ export class Sleep {
   private sleepBetweenTimers(): void {
     const { owner } = this;
     this.hasRunTimer = false;
-    if (this.leftMs > 0 || this.isFallingAsleep || this.isMember || owner.fields?.relays?.isBehind) return;
+    if (this.leftMs > 0 || this.isFallingAsleep || this.staysAwake || owner.fields?.relays?.isBehind) return;
     if (owner.isUnclaimed && owner.mailbox.waitingMessages.every(({ turn }) => turn instanceof InstanceTimer))
       void this.fallAsleep(false);
   }
@@ -76,12 +76,11 @@ export class Sleep {
 
   /** When the worker was last active, on the calendar's monotonic clock. `undefined` if it can't sleep now. */
   get idleSince(): number | undefined {
-    return this.owner.isIdle && !this.isFallingAsleep && !this.isMember ? this.activeAt : undefined;
+    return this.owner.isIdle && !this.isFallingAsleep && !this.staysAwake ? this.activeAt : undefined;
   }
 
-  /** Members don't sleep, because a group's messages go only to the workers in the registry. */
-  private get isMember(): boolean {
-    return this.owner.hosted.parts.services.groups.isMember(this.owner.name);
+  private get staysAwake(): boolean {
+    return this.owner.hosted.parts.services.groups.staysAwake(this.owner.name);
   }
 
   /** Puts the worker to sleep now, if it's idle. */
@@ -151,7 +150,7 @@ export class Sleep {
 
   /** If background work has called `save()` or joined a group in the meantime, the worker stays. */
   private get mayStop(): boolean {
-    return this.owner.durable?.isSaved !== false && this.owner.mayWork() && !this.isMember;
+    return this.owner.durable?.isSaved !== false && this.owner.mayWork() && !this.staysAwake;
   }
 
   private finish(): void {

@@ -1,7 +1,7 @@
 import type { Type } from '@nestjs/common';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import type { RowFilter } from '../../kernel/assembly/registry-row.interface.js';
-import { assertName } from '../../kernel/workers/api/name-rules.js';
+import { assertGroupName, assertName, RESIDENTS } from '../../kernel/workers/api/name-rules.js';
 import { workerOptionsOf, workerTypeOf } from '../pipeline/index.js';
 
 /** Selects the workers to list or watch. A worker must match every field that you set. */
@@ -17,6 +17,7 @@ export interface RegistryFilter<W = unknown> {
 }
 
 export function rowFilterOf({ prefix, type, node, group }: RegistryFilter): RowFilter {
+  if (group === RESIDENTS) assertGroupName(group);
   return {
     ...(prefix !== undefined && { prefix }),
     ...(type !== undefined && { type: typeof type === 'string' ? type : workerTypeOf(type) }),

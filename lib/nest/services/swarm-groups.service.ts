@@ -8,6 +8,7 @@ import type { CallOptions } from './message-types.js';
 import { messageToGroup, nameOfTarget, outgoingCall, propagatorOf } from './send-message.js';
 import { WorkerRefs } from './worker-ref.js';
 import type { OwnRef, WorkerRef } from './worker-ref.interface.js';
+import { assertGroupName } from '../../kernel/workers/api/name-rules.js';
 
 /**
  * Manages groups of workers and sends messages to all members of a group. A group exists as long as it has
@@ -32,7 +33,7 @@ export class SwarmGroups {
    * the messages too.
    */
   ref<W>(group: string, _members: abstract new (...args: never[]) => W): GroupRef<W> {
-    assertName('the group', group);
+    assertGroupName(group);
     const ref: GroupRef = {
       members: () => this.members(group),
       publish: (pattern, data) => this.publish(group, pattern, data),
@@ -74,7 +75,7 @@ export class SwarmGroups {
    */
   members(group: string): WorkerRef[] {
     const { kernel } = this.holder;
-    assertName('the group', group);
+    assertGroupName(group);
     return kernel.members(group).map((row) => this.refs.of(row));
   }
 
@@ -93,7 +94,7 @@ export class SwarmGroups {
    * @throws NotStartedError if the node hasn't started
    */
   publish(group: string, pattern: string, data?: unknown): number {
-    assertName('the group', group);
+    assertGroupName(group);
     assertName('the pattern', pattern);
     if (this.holder.early?.mustWait) {
       this.holder.early.send((copy) => this.publish(group, pattern, copy), data);
@@ -142,7 +143,7 @@ export class SwarmGroups {
     options?: CallOptions,
   ): Promise<Array<MemberOutcome<R>>> {
     return this.holder.run(async (kernel, payload) => {
-      assertName('the group', group);
+      assertGroupName(group);
       const propagator = propagatorOf(this.holder);
       const call = outgoingCall(pattern, payload, options);
       this.holder.optionWarnings.check('multiCall', pattern, data, options);
@@ -165,7 +166,7 @@ export class SwarmGroups {
   private change(how: 'join' | 'leave', group: string, member: string | WorkerRef | OwnRef): Promise<void> {
     const changed = this.holder.run(async (kernel) => {
       assertMayAct('change');
-      assertName('the group', group);
+      assertGroupName(group);
       await kernel[`${how}Group`](group, nameOfTarget(member), this.refs.registrationOf(member));
     });
     return logIfUnawaited(`SwarmGroups.${how}()`, this.holder.logger, changed);

@@ -124,7 +124,7 @@ async function boot(worker: Type<{ add(): number }>, handoff: { sleep?: boolean 
 }
 
 describe('without idleMs', () => {
-  it.each([Order, WithCreate])(
+  it.each([Order, WithCreate, WithStart, WithEnd, WithStay])(
     'puts $name to sleep after 15 minutes, and after each wake',
     async (worker) => {
       const { swarm, name, add, runningAfter } = await boot(worker);
@@ -137,14 +137,11 @@ describe('without idleMs', () => {
     },
   );
 
-  it.each([WithStart, WithBegin, WithEnd, WithStay, Sleepless, Unstored, Stateless])(
-    'keeps $name running',
-    async (worker) => {
-      const { name, add, runningAfter } = await boot(worker);
-      await add();
-      expect(await runningAfter(60 * MINUTE)).toEqual([name]);
-    },
-  );
+  it.each([WithBegin, Sleepless, Unstored, Stateless])('keeps $name running', async (worker) => {
+    const { name, add, runningAfter } = await boot(worker);
+    await add();
+    expect(await runningAfter(60 * MINUTE)).toEqual([name]);
+  });
 
   it('keeps a worker from register() running, even if it gets messages', async () => {
     const { swarm, name, add, runningAfter } = await boot(Order);

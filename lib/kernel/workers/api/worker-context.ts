@@ -31,6 +31,8 @@ export abstract class WorkerContext<W = unknown> {
    * A signal that is aborted when this instance stops for any reason, including a restart. A move aborts it before it
    * takes the state, so every change that you make until then is kept. If the move then fails, the worker continues in a
    * new instance. Once it's aborted, `stop()`, `fail()`, `join()`, and `leave()` do nothing.
+   *
+   * Once you've used it, the worker doesn't sleep, unless its class has `idleMs`. For a handler's own I/O, use `ctx.signal`.
    */
   abstract readonly signal: AbortSignal;
   /**
@@ -108,9 +110,10 @@ export abstract class WorkerContext<W = unknown> {
    * Runs `callback` after `ms` milliseconds, as a message to this worker: it waits for its turn, and its changes are saved,
    * or undone and logged if it throws. `cancel()` also stops a timer that is already due.
    *
-   * The timer belongs to this instance. It ends when the worker moves, sleeps, or restarts, and
-   * doesn't keep the worker awake. If it must fire, use `remind()`.
+   * The timer belongs to this instance, so `onWorkerStart` must set it again after a move or a restart. While it's pending,
+   * a stored worker without `idleMs` doesn't sleep, and wakes after a full cluster restart. If it must fire, use `remind()`.
    *
+   * @throws TypeError in a handler or `onWorkerCreate`, if the class has no `onWorkerStart`
    * @throws RangeError if `ms` isn't a number, or is more than 24 days
    */
   abstract setTimeout(callback: () => unknown, ms: number): { cancel(): void };

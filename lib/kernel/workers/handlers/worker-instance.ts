@@ -3,6 +3,7 @@
 // belong to an instance keep a reference to it, so they find out from its phase whether they may still act.
 import type { Timer } from '../../../common/runtime/runtime.interface.js';
 import type { WorkerContext } from '../api/worker-context.js';
+import { groupBy } from '../../../common/collections/group-by.js';
 
 /**
  * A stage in an instance's life. It only moves down this list.
@@ -16,14 +17,26 @@ export type InstancePhase = 'constructing' | 'live' | 'discarded' | 'replaced';
 
 /** Implemented by `ActivationContext`. */
 export interface InstanceContext extends WorkerContext {
-  /** True if any code has read `signal`. Otherwise, aborting it has no effect. */
+  /** The same as `signal`, for the swarm's own use, which doesn't keep the worker awake. */
+  readonly lifetime: AbortSignal;
+  /** True if any code has read the signal. Otherwise, aborting it has no effect. */
   readonly hasSignal: boolean;
+  /** Counts a subscription as background work. Returns the function to call, once, when it ends. */
+  addSubscription(): () => void;
   /** Aborts `signal`. Called when the instance stops. */
   abort(): void;
   /** Runs a deferred `fail()` or `stop()` if the activation has regained its lease. */
   wake(): void;
   /** Returns the next instance's context, which takes over a deferred `fail()` or `stop()`. */
   successor(instance: WorkerInstance): InstanceContext;
+}
+
+/** Implemented by `InstanceTimer`. */
+export interface PendingTimer extends Timer {
+  /** The same for timers of the same kind and delay. */
+  readonly shape: string;
+  /** On the calendar's monotonic clock. */
+  readonly dueAt: number;
 }
 
 /** An unmarked field whose value can't be compared. */
@@ -44,9 +57,17 @@ export class WorkerInstance {
   /** The number of earlier instances in this activation, if there were any. */
   declare readonly generation: number | undefined;
   /** The pending timers, oldest first, each with its value of `timerCount`. */
-  declare timers: Map<Timer, number> | undefined;
+  declare timers: Map<PendingTimer, number> | undefined;
   /** The number of timers that it has set so far. */
   declare timerCount: number | undefined;
+  /** During a restart, the timers of the previous instance that the next one has yet to set again, by shape, newest first. */
+  declare earlierTimers: Map<string, PendingTimer[]> | undefined;
+  /** The number of its open subscriptions. */
+  declare subscriptions: number | undefined;
+  /** True if the application has read its signal. */
+  declare usesSignal: true | undefined;
+  /** True if its background work may differ from what the worker's row says. */
+  declare hasOtherWork: boolean | undefined;
   /** True once a message has failed on it, whose code may still be running. */
   declare hasHadFailure: true | undefined;
   /** True if its start has sent a message that may reach the worker itself, or has set a reminder or a timer that is due soon. */
@@ -78,6 +99,7 @@ export class WorkerInstance {
     const next = new WorkerInstance((this.generation ?? 0) + 1);
     this.phase = 'replaced';
     next.context = this.context?.successor(next);
+    if (this.earlierTimers) next.earlierTimers = this.earlierTimers;
     return next;
   }
 
@@ -90,7 +112,7 @@ export class WorkerInstance {
     });
   }
 
-  addTimer(timer: Timer): void {
+  addTimer(timer: PendingTimer): void {
     this.timerCount = (this.timerCount ?? 0) + 1;
     (this.timers ??= new Map()).set(timer, this.timerCount);
   }
@@ -99,6 +121,12 @@ export class WorkerInstance {
   hasOtherTimersThan(count: number, size: number): boolean {
     const numbers = [...(this.timers?.values() ?? [])];
     return numbers.length !== size || (numbers.at(-1) ?? 0) > count;
+  }
+
+  /** Lets the next instance's timers keep the due times of this one's. Call it before `cancelTimers`. */
+  passOnTimers(): void {
+    if (this.timers?.size)
+      this.earlierTimers = groupBy([...this.timers.keys()].toReversed(), ({ shape }) => shape);
   }
 
   cancelTimers(): void {

@@ -7,12 +7,12 @@ import { isThenable } from '../../../common/runtime/thenables.js';
 import type { Message } from '../mailbox/message.js';
 import { MessageContext } from '../handlers/message-context.js';
 import type { Effect } from '../leases/stale-activation.js';
-import type { WorkerContext } from '../api/worker-context.js';
 import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { ReleaseBarrier } from './release-barrier.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { SendCast } from '../revisions/held-cast.js';
 import type { WorkerInstance } from '../handlers/worker-instance.js';
+import type { InstanceContext } from '../handlers/worker-instance.js';
 
 /** What all readers of one activation share. */
 export interface ReadParts {
@@ -61,7 +61,7 @@ export class ReadOnlyRun implements ActingWorker {
     return this.parts.owner.current;
   }
 
-  get context(): WorkerContext {
+  get context(): InstanceContext {
     return this.parts.owner.context;
   }
 
