@@ -10,7 +10,7 @@ import { nodeName } from './text/words.js';
 import { taskDetailsOf } from '../kernel/monitoring/task-details.js';
 import type { SavedReminder } from '../stores/index.js';
 import { summariesOf } from '../kernel/workers/tasks/task-summary.js';
-import { visibleGroups } from '../kernel/workers/api/name-rules.js';
+import { visibleGroups } from '../protocol/hidden-group.js';
 
 const SHOWN_REMINDERS = 20;
 

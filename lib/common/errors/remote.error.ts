@@ -11,6 +11,7 @@ import { errorNameOf } from './thrown.js';
 const TRANSIENT_STATUSES: ReadonlyMap<unknown, number> = new Map([
   ['ERR_SWARM_CALL_TIMEOUT', 504],
   ['ERR_SWARM_OPERATION_TIMEOUT', 504],
+  ['ERR_SWARM_CALL_CYCLE', 503],
   ['ERR_SWARM_CALL_INTERRUPTED', 503],
   ['ERR_SWARM_LINK_OVERLOADED', 503],
   ['ERR_SWARM_NODE_UNAVAILABLE', 503],

@@ -56,5 +56,5 @@ export function argsOfBytes(bytes: Uint8Array): unknown {
 export function encodeArgs(codec: PayloadCodec, args: unknown, maxBytes: number): Uint8Array | null {
   if (args instanceof CapturedArgs) return args.bytes;
   if (args instanceof InvalidArgs) throw args.error;
-  return args === undefined ? null : codec.encode(args, { root: 'args', instances: 'refuse', maxBytes });
+  return args === undefined ? null : codec.encode(args, { root: 'args', instances: 'flatten', maxBytes });
 }

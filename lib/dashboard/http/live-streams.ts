@@ -9,6 +9,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { HttpRequest, HttpResponse } from './http.interface.js';
+import { endlessResponses } from '../../nest/module/http-shutdown.js';
 
 const INTERVAL_MS = 1_000;
 /** The maximum lifetime of a stream. Closing it makes the page reconnect, so the guards run again. */
@@ -58,6 +59,7 @@ export class LiveStreams implements BeforeApplicationShutdown {
 
     const stream = new AbortController();
     this.streams.add(stream);
+    endlessResponses.add(raw);
     raw.once('close', () => stream.abort());
     void this.send(raw, next, stream.signal).finally(() => {
       this.streams.delete(stream);

@@ -6,8 +6,8 @@ import type { Row } from '../registry/row.js';
 import { type CallScope, scopeStorage } from '../workers/handlers/call-scope.js';
 import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
 import type { GroupServices } from '../workers/handlers/worker-services.interface.js';
-import { RESIDENTS } from '../workers/api/name-rules.js';
 import type { BackgroundWork } from '../workers/handlers/worker-services.interface.js';
+import { RESIDENTS } from '../../protocol/hidden-group.js';
 
 /** What an activation that has changed its groups since its start has to remember. */
 interface History {

@@ -86,7 +86,7 @@ export class GroupFanOut {
     private readonly parts: GroupFanOutParts,
     private readonly router: Pick<
       Router,
-      'deliverToMember' | 'cycles' | 'parked' | 'memberMessageSent' | 'hasEarlierMessages' | 'delaysMessages'
+      'deliverToMember' | 'parked' | 'memberMessageSent' | 'hasEarlierMessages' | 'delaysMessages'
     >,
     private readonly members: GroupMembers,
     private readonly moves: Moves,
@@ -400,11 +400,7 @@ export class GroupFanOut {
         for (const name of open) {
           replies.push({
             name,
-            error: memberTimeout(
-              call,
-              timeoutMs,
-              describeCycle(chain, name) || this.router.cycles.describe(name),
-            ),
+            error: memberTimeout(call, timeoutMs, describeCycle(chain, name)),
             answer: undefined,
             goodUntil: undefined,
           });

@@ -3,7 +3,7 @@
 import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { Row } from '../registry/row.js';
 import type { SleepingMembers } from './sleeping-members.js';
-import { visibleGroups } from '../workers/api/name-rules.js';
+import { visibleGroups } from '../../protocol/hidden-group.js';
 
 /** The limits of the held messages, which equal those of the messages that wait for a worker. */
 const MAX_HELD = 100_000;

@@ -3,6 +3,7 @@
 import { types } from 'node:util';
 import {
   AlreadyRegisteredError,
+  CallCycleError,
   CallInterruptedError,
   CallTimeoutError,
   IdempotencyError,
@@ -57,6 +58,14 @@ const FACTORIES: Readonly<
   ERR_SWARM_UNKNOWN_PATTERN: (d) => new UnknownPatternError(text(d['workerType']), text(d['pattern'])),
   ERR_SWARM_OPERATION_TIMEOUT: (d) => new OperationTimeoutError(text(d['operation']), Number(d['timeoutMs'])),
   ERR_SWARM_CALL_TIMEOUT: (d) => new CallTimeoutError(text(d['operation']), Number(d['timeoutMs'])),
+  ERR_SWARM_CALL_CYCLE: ({ pattern, cycle }) =>
+    new CallCycleError(
+      text(pattern),
+      (Array.isArray(cycle) ? cycle : []).map((one?: Details) => ({
+        worker: text(one?.['worker']),
+        handler: text(one?.['handler']),
+      })),
+    ),
   ERR_SWARM_CALL_INTERRUPTED: (d) =>
     new CallInterruptedError(text(d['workerName']), text(d['pattern']), text(d['reason'])),
   ERR_SWARM_REMOTE: (d) => new RemoteError(failure(d['remote']), { ...(d['fields'] as Details | undefined) }),

@@ -4,7 +4,7 @@ import { blockedError, describeCrashes } from '../registry/blocked-worker.js';
 import type { Row } from '../registry/row.js';
 import type { MonitoredNode } from './monitored-node.interface.js';
 import type { PlacementExplanation } from './placement-explanation.interface.js';
-import { visibleGroups } from '../workers/api/name-rules.js';
+import { visibleGroups } from '../../protocol/hidden-group.js';
 
 export function explain(parts: MonitoredNode, name: string): PlacementExplanation {
   const { index, placements, history } = parts;

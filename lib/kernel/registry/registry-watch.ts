@@ -2,8 +2,8 @@
 // listeners, and adding a listener doesn't scan the registry.
 import type { RegistryEvent } from '../../common/events/index.js';
 import type { Row } from './row.js';
-import { visibleGroups } from '../workers/api/name-rules.js';
 import { isSameList } from '../../common/collections/same-list.js';
+import { visibleGroups } from '../../protocol/hidden-group.js';
 
 export class RegistryWatch {
   private readonly listeners = new Set<(event: RegistryEvent) => void>();

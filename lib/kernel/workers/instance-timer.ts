@@ -4,7 +4,7 @@ import { MAX_TIMER_MS, type Timer } from '../../common/runtime/runtime.interface
 import type { ActivationInternals } from './activation-internals.interface.js';
 import type { WorkerInstance } from './handlers/worker-instance.js';
 import { Message, type RunHandler, type Turn } from './mailbox/message.js';
-import { backgroundWorkChanged } from './background-work.js';
+import { backgroundWorkChanged } from './handlers/background-work.js';
 import type { PendingTimer } from './handlers/worker-instance.js';
 import { scopeStorage } from './handlers/call-scope.js';
 

@@ -66,6 +66,8 @@ import { runSleepHook } from './sleep.js';
 import { hasStrandedMessages } from './stranded-messages.js';
 import type { Slot } from './collections/slots.js';
 import { peekedState } from './state/packed-state.js';
+import { RunningHandlers } from './handlers/running-handlers.js';
+import { WorkerWaits } from './worker-waits.js';
 
 /** How long a stopping worker waits for its running handlers, and then again for its `die` hook. */
 const STOP_TIMEOUT_MS = 5_000;
@@ -105,6 +107,7 @@ export class WorkerHost {
   readonly types: readonly string[];
   /** The number of starts that are waiting, usually for `onWorkerStart`. */
   slowStarts = 0;
+  readonly waits: WorkerWaits;
   private readonly activations = new Map<string, Activation>();
   /**
    * Promises for stopped workers whose handler or `die` hook is still running, by name. A worker's next
@@ -129,6 +132,7 @@ export class WorkerHost {
     const { definitions, nodeLabels = {} } = parts;
     const hosted = [...definitions].filter(([, { labels }]) => hasLabels(nodeLabels, labels));
     this.types = hosted.map(([type]) => type).sort();
+    this.waits = new WorkerWaits(parts.runtime, this.activations);
     this.gates = new Map(this.types.map((type) => [type, new LeaseGate()]));
   }
 
@@ -141,6 +145,7 @@ export class WorkerHost {
     const handlerFailed: ActivationParts['handlerFailed'] = (type, name, pattern, error, verb = 'threw in') =>
       failures.log(`${type} "${name}" ${verb} "${pattern}"`, error);
     const newContext = (): NodeAsyncContext => (wrapper ? emptyAsyncContext() : new NodeAsyncContext());
+    const context = new IsolatedContexts(newContext());
     let lastNumber = 0;
     const warnings = new WarningThrottle();
     const parts: ActivationParts = {
@@ -155,7 +160,8 @@ export class WorkerHost {
       warnOnce(key, text) {
         if (warnings.allowsOnce(key)) logger.warn(text);
       },
-      context: new IsolatedContexts(newContext()),
+      context,
+      runningHandlers: new RunningHandlers(runtime, context),
       wrapper,
       onError,
       mailboxScheduler: new MailboxScheduler(runtime, newContext()),
@@ -287,14 +293,6 @@ export class WorkerHost {
     // this node has left.
     const node = this.shared?.services.node ?? '';
     return message.reply(new NotHandledError(node, `"${name}" has stopped on this node`), undefined);
-  }
-
-  /** True if the worker has reached its concurrency limit, so a message with this pattern has to wait. */
-  isOccupied(name: string, pattern: string): boolean {
-    const activation = this.activations.get(name);
-    return (
-      activation?.mailbox.isOccupied === true && !activation.hosted.definition.handler(pattern)?.isReadOnly
-    );
   }
 
   /** Returns the messages in a worker's mailbox. */

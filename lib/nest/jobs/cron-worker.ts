@@ -11,6 +11,8 @@ import { decidedAfterChange, dueTimesBetween, nextDue, type WrittenSchedule } fr
 import type { CronJob } from './job.interface.js';
 import { type JobNode, MAX_ERROR_LENGTH, type Tenure } from './job-node.js';
 import { Tick } from './swarm-tick.js';
+import { promiseWithResolvers } from '../../common/runtime/promise-with-resolvers.js';
+import { MAX_TIMER_MS } from '../../common/runtime/runtime.interface.js';
 
 /**
  * The maximum time that a saved timestamp can be in the future. Anything later is treated as a clock error,
@@ -29,6 +31,11 @@ const CRASH_BACKOFF_MS = [2_000, 20_000];
  * attempt may just be blocking that node's event loop and could still finish.
  */
 const SILENT_NODE_MS = 30_000;
+
+/** The shortest default timeout of a run. */
+const MIN_TIMEOUT_MS = 3_600_000;
+/** How long a run that has timed out still keeps the next ones from starting. */
+const GRACE_MS = 60_000;
 
 /** The reply to a request for an immediate run. */
 export type StartOutcome = 'started' | 'running' | 'unavailable';
@@ -270,22 +277,29 @@ export class CronWorker {
       void this.trySave();
     };
     const aborted = (): void => noteAbort({ abortedBy: current.record.abortedBy ?? 'node' });
+    const { due } = current.record;
+    const timeoutMs = job.timeoutMs ?? defaultTimeoutMs(job.schedule, due);
+    const givenUp = promiseWithResolvers<void>();
     const timedOut = (): void => {
-      const error = `it timed out after ${job.timeoutMs} ms`;
+      const error = `it timed out after ${timeoutMs} ms`;
       noteAbort({ abortedBy: current.record.abortedBy ?? 'timeout', error });
       node.runTimedOut(job, error);
-      tenure.abort(new DOMException(`${job.type} timed out after ${job.timeoutMs} ms`, 'TimeoutError'));
+      tenure.abort(new DOMException(`${job.type} timed out after ${timeoutMs} ms`, 'TimeoutError'));
+      timer = node.deadline(GRACE_MS, givenUp.resolve);
     };
     signal.addEventListener('abort', aborted, { once: true });
-    const timer = job.timeoutMs === undefined ? undefined : node.deadline(job.timeoutMs, timedOut);
+    let timer = node.deadline(timeoutMs, timedOut);
     try {
-      await node.callFor(job, signal, () => job.run(new Tick(new Date(current.record.due), signal)));
+      await Promise.race([
+        node.callFor(job, signal, () => job.run(new Tick(new Date(due), signal))),
+        givenUp.promise,
+      ]);
       return undefined;
     } catch (error) {
       node.methodThrew(job, 'threw', error, signal);
       return truncate(messageOf(error), MAX_ERROR_LENGTH);
     } finally {
-      timer?.cancel();
+      timer.cancel();
       signal.removeEventListener('abort', aborted);
     }
   }
@@ -376,4 +390,12 @@ function mayAct(): boolean {
   } catch {
     return false;
   }
+}
+
+/** Returns a job's period, so that a run is late only once it keeps another from starting. A manual run can be due at any time. */
+function defaultTimeoutMs(schedule: CronJob['schedule'], due: number): number {
+  const next = schedule.after(due);
+  const periodMs =
+    next === undefined ? Infinity : Math.max(next - due, (schedule.after(next) ?? Infinity) - next);
+  return Math.min(Math.max(periodMs, MIN_TIMEOUT_MS), MAX_TIMER_MS);
 }

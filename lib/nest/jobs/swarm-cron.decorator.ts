@@ -38,9 +38,9 @@ export interface SwarmCronOptions {
   readonly lateMs?: number | undefined;
   /**
    * The time limit for a run, in milliseconds. When it expires, the run's signal is aborted, and the run is
-   * reported as failed and isn't attempted again. The next run still waits until the method returns.
+   * reported as failed and isn't attempted again. A minute later, the next run may start, even if the method hasn't returned.
    *
-   * @default no timeout
+   * @default the job's period, but at least an hour
    */
   readonly timeoutMs?: number | undefined;
 }

@@ -14,6 +14,9 @@ const ABANDONED_MS = 5_000;
 /** A response without a connection emits no event when it's ended. */
 const POLL_MS = 10;
 
+/** The responses that only a later step of the shutdown ends, so no drain waits for them. */
+export const endlessResponses = new WeakSet<ServerResponse>();
+
 export class HttpShutdown {
   /** The open connections, each with its latest response. */
   private readonly connections = new Map<Socket, ServerResponse | undefined>();
@@ -62,14 +65,21 @@ export class HttpShutdown {
   }
 
   /**
-   * Stops accepting requests, and resolves once the running ones have their responses. That includes those whose clients
-   * have left. Those that are already streaming continue until the server's next `close()`. Call it after `expectClose`.
+   * Stops accepting requests, and resolves once the responses of the running ones have ended. That includes those whose
+   * clients have left. Call it after `expectClose`.
+   *
+   * @param endSubscriptions called if only streamed responses are left, which would never end if they carry a subscription
    */
-  async finishRequests(): Promise<void> {
+  async finishRequests(endSubscriptions: () => void): Promise<void> {
     if (this.server.listening) this.close?.call(this.server);
     this.closeConnections();
-    const running = [...this.connections.values()].filter((one) => one?.headersSent === false);
-    await Promise.all(running.map((response) => new Promise((resolve) => response!.once('close', resolve))));
+    const running = (): ServerResponse[] =>
+      [...this.connections.values()].flatMap((one) =>
+        one && !one.writableFinished && !endlessResponses.has(one) ? one : [],
+      );
+    while (running().some(({ headersSent }) => !headersSent)) await delay(this.runtime, POLL_MS);
+    if (running().length > 0) endSubscriptions();
+    await Promise.all(running().map((response) => new Promise((resolve) => response.once('close', resolve))));
     while (this.pruneAbandoned() > 0) await delay(this.runtime, POLL_MS);
   }
 

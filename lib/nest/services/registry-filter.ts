@@ -1,8 +1,9 @@
 import type { Type } from '@nestjs/common';
 import { SwarmConfigurationError } from '../../common/errors/index.js';
 import type { RowFilter } from '../../kernel/assembly/registry-row.interface.js';
-import { assertGroupName, assertName, RESIDENTS } from '../../kernel/workers/api/name-rules.js';
+import { assertGroupName, assertName } from '../../kernel/workers/api/name-rules.js';
 import { workerOptionsOf, workerTypeOf } from '../pipeline/index.js';
+import { RESIDENTS } from '../../protocol/hidden-group.js';
 
 /** Selects the workers to list or watch. A worker must match every field that you set. */
 export interface RegistryFilter<W = unknown> {

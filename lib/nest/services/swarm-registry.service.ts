@@ -320,7 +320,7 @@ export class SwarmRegistry {
 
   /**
    * Restarts a worker from its saved state, and clears its crash record and its backoff. Use it if a worker is
-   * blocked or hangs, or after you've edited its row. A sleeping worker wakes.
+   * blocked, or after you've edited its row. A sleeping worker wakes.
    *
    * Running steps and handlers get five seconds each to finish, and queued messages go to the new activation. If the
    * worker is waiting for the calling handler, this resolves immediately, and the restart follows that handler.

@@ -41,6 +41,8 @@ export interface SavedReminder {
   readonly data: unknown;
   /** The number of failed attempts, not counting `crashes`. */
   readonly failures: number;
+  /** How many of those were given up because they showed no sign of life. */
+  readonly timeouts?: number;
   readonly everyMs?: number;
   /** Set once an `everyMs` reminder has run, so it's at most one interval away. Old rows lack it. */
   readonly hasRun?: true;

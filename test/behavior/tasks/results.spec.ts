@@ -112,13 +112,13 @@ it('rejects invalid arguments', async () => {
   await expect(order.ref.result('place', 'k')).rejects.toThrow(UnknownPatternError);
 });
 
-it("is stuck, without a retry, if a step's result hides a field", async () => {
+it("is stuck, without a retry, if it uses a step's result that hides a field", async () => {
   let runs = 0;
 
   @SwarmWorker()
   class Till {
     @SwarmTask() readonly pay = new DurableTask<void>(async (task) => {
-      await task.step('charge', () => new Receipt(++runs));
+      JSON.stringify(await task.step('charge', () => new Receipt(++runs)));
     });
 
     @MessagePattern()

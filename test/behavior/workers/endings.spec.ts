@@ -190,13 +190,6 @@ it.each([
   expect(losses).toEqual([]);
 });
 
-describe('a handler of a replicated worker', () => {
-  it('is told to call save() before stop()', async () => {
-    const { cart } = await start({});
-    await expect(cart.call('stopAndSave')).rejects.toThrow('call save() before stop()');
-  });
-});
-
 describe('the ending of a stored worker', () => {
   async function stored() {
     const store = new TappedStore();

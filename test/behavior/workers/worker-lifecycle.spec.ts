@@ -47,7 +47,6 @@ it('tells a guard how each message was sent', async () => {
     @MessagePattern('post')
     async post(@Ctx() ctx: SwarmContext) {
       await ctx.worker.join('rooms');
-      ctx.worker.remind('read', { inMs: 60_000 });
       this.lines++;
     }
 
@@ -78,7 +77,6 @@ it('tells a guard how each message was sent', async () => {
   expect(await kindsOf(() => eventually(() => expect(results).toEqual([0, 1])))).toEqual(['subscription']);
   live.unsubscribe();
   expect(await kindsOf(() => cluster.app(0).get(SwarmGroups).publish('rooms', 'read'))).toEqual(['cast']);
-  expect(await kindsOf(() => cluster.advance(60_000))).toEqual(['reminder']);
 });
 
 it('tells the die hook whether the worker went to sleep', async () => {

@@ -1,4 +1,7 @@
 // Mutations in the delivery of calls, casts, subscriptions, and group messages.
+import { CallCycleError } from '../../../lib/index.js';
+import { CallCycles } from '../../../lib/kernel/messaging/call-cycles.js';
+import { type WaitingCall, WorkerWaits } from '../../../lib/kernel/workers/worker-waits.js';
 import { GroupMembers } from '../../../lib/kernel/groups/group-members.js';
 import { LocalMessages } from '../../../lib/kernel/messaging/local-messages.js';
 import { MessageOrder } from '../../../lib/kernel/messaging/message-order.js';
@@ -15,6 +18,7 @@ import { LiveTopic } from '../../../lib/kernel/workers/readers/live-topic.js';
 import { Topic } from '../../../lib/kernel/workers/readers/topic.js';
 import type { Outgoing } from '../../../lib/kernel/workers/revisions/outgoing.interface.js';
 import { gentle } from '../model/models.js';
+import { callCycles } from '../runs/call-cycles.run.js';
 import { casts } from '../runs/casts.run.js';
 import { floods } from '../runs/full-mailboxes.run.js';
 import { interruptedMoves } from '../runs/interrupted-moves.run.js';
@@ -138,6 +142,47 @@ export const messageMutations: readonly Mutation[] = [
     violation: /^skipped/,
     run: guaranteeTest('one', { groups: 'added', fault: 'powerLoss' }),
     inject: () => replaceMethod(PublishReceipt, PublishReceipt.prototype.settle, () => undefined),
+  },
+
+  // P19: No deadlocks
+  {
+    name: "doesn't look for cycles of calls",
+    violation: /^P19: .* is stuck/,
+    run: callCycles,
+    inject: () => replaceMethod(CallCycles, CallCycles.prototype.callEntered, () => undefined),
+  },
+  {
+    name: 'takes a long wait for a cycle',
+    violation: /^P19: .* without a cycle/,
+    run: callCycles,
+    inject: () =>
+      replaceMethod<WorkerWaits, [string], boolean>(
+        WorkerWaits,
+        WorkerWaits.prototype.hasQueuedCall,
+        (waits, has, name) => {
+          const call = waits['activations']
+            .get(name)
+            ?.mailbox.waitingMessages.find(({ chain }) => chain.length > 0);
+          call?.reply(new CallCycleError(call.pattern, []));
+          return has(name);
+        },
+      ),
+  },
+  {
+    name: 'runs a call that it has failed because of a cycle',
+    violation: /^P19: the refused calls that ran/,
+    run: callCycles,
+    inject: () =>
+      replaceMethod<WorkerWaits, [WaitingCall, CallCycleError], boolean>(
+        WorkerWaits,
+        WorkerWaits.prototype.withdraw,
+        (waits, withdraw, call, error) => {
+          const queued = waits['activations'].get(call.name)!.mailbox.waitingMessages;
+          const isWithdrawn = withdraw(call, error);
+          for (const message of queued) if (message.isAnswered) message.deadline = Infinity;
+          return isWithdrawn;
+        },
+      ),
   },
 ];
 

@@ -343,7 +343,7 @@ describe('a handler', () => {
     const probe = await start(Retried);
     code = (self) => void (ids.length === 1 && Object.assign(self, { count: () => 1 }));
     await expect(probe.ref.call('run')).rejects.toThrow('cannot be serialized');
-    expect(logged.splice(0)).toContainEqual(expect.stringContaining('is restarting'));
+    expect(logged.splice(0)).toContainEqual(expect.stringContaining('cannot be serialized'));
   });
 
   it("isn't repeated after its caller has timed out", async () => {

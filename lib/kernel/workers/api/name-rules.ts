@@ -1,4 +1,5 @@
 import { InvalidNameError } from '../../../common/errors/index.js';
+import { RESIDENTS } from '../../../protocol/hidden-group.js';
 
 /**
  * Maximum size of a name in UTF-8. Names appear in frames, logs, and URLs, and no useful name needs more than
@@ -64,17 +65,9 @@ export function assertName(what: string, value: unknown): asserts value is strin
   if (problem !== undefined) throw new InvalidNameError(what, problem);
 }
 
-/** The group of the stored workers that have background work. Like any members, they never sleep, and wake after a restart. */
-export const RESIDENTS = '@swarm.residents';
-
 /** @throws InvalidNameError if the value isn't a valid name, or names the swarm's own group */
 export function assertGroupName(group: unknown): asserts group is string {
   assertName('the group', group);
   if (group === RESIDENTS)
     throw new InvalidNameError('the group', `must not be "${RESIDENTS}", which is reserved`);
-}
-
-/** Returns the groups that the application may see. */
-export function visibleGroups(groups: readonly string[]): readonly string[] {
-  return groups.includes(RESIDENTS) ? groups.filter((group) => group !== RESIDENTS) : groups;
 }

@@ -1,6 +1,7 @@
 // Distinguishes messages that were definitely not handled, and are safe to retry, from those whose outcome is
 // unknown.
 import {
+  CallCycleError,
   LinkOverloadedError,
   MailboxFullError,
   NodeUnavailableError,
@@ -42,6 +43,7 @@ function hideSubclass(subclass: typeof NodeUnavailableError): void {
  */
 const NOT_HANDLED = [
   NotHandledError,
+  CallCycleError,
   LinkOverloadedError,
   MailboxFullError,
   NoNodeAvailableError,

@@ -16,7 +16,7 @@ export abstract class SwarmContext<W = unknown> {
   /** The context of the worker that is handling the message. */
   abstract readonly worker: WorkerContext<W>;
   /**
-   * How the message was sent, so that a guard can tell the worker's own reminders from callers. A publish is a
+   * How the message was sent. A publish is a
    * `'cast'`. The handler of a live query, or of a feed's snapshot, runs as a `'subscription'`.
    */
   abstract readonly kind: 'call' | 'cast' | 'stream' | 'subscription' | 'reminder';

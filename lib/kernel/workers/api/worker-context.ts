@@ -160,8 +160,7 @@ export abstract class WorkerContext<W = unknown> {
    * fail with `WorkerNotFoundError`, unless they came through `SwarmRegistry.ref()`, which creates a new worker. With a
    * quorum strategy, the worker stops only once the node has a lease.
    *
-   * Call it last. The handler is no longer rolled back or retried, `fail()` does nothing, and without a store, `save()`
-   * throws.
+   * In a message, it's a change like any other: it counts once the message succeeds or calls `save()`.
    *
    * Never throws, and does nothing if this activation has already stopped, or in a step that was interrupted or
    * whose task is ending early. It does take effect in a listener of that step's `signal`, and in a callback that

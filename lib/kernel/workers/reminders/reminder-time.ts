@@ -59,7 +59,7 @@ export function hasSameSchedule(reminder: SavedReminder, when: ReminderTime | Re
 
 /** Returns the first occurrence after `now`, skipping any that were missed, or `undefined` if there is none. */
 export function nextOccurrence(reminder: SavedReminder, now: number): SavedReminder | undefined {
-  const { occurrence = reminder.due, crashes: _, crashedIn: __, ...rest } = reminder;
+  const { occurrence = reminder.due, crashes: _, crashedIn: __, timeouts: ___, ...rest } = reminder;
   const { everyMs, cron, timeZone } = reminder;
   const last = occurrence.getTime();
   const after = Math.max(last, Math.floor(now));

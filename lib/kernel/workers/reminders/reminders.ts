@@ -320,9 +320,10 @@ export class Reminders implements Turn {
    *
    * @param isRetried false if another handler has canceled or replaced the reminder in the meantime
    */
-  failed(reminder: SavedReminder, error: unknown, isRetried: boolean): void {
+  failed(reminder: SavedReminder, error: unknown, isRetried: boolean, hasHung = false): void {
     const { name, hosted } = this.owner;
-    const retry = afterFailure(reminder, this.clock.wallClock(), hosted.parts.runtime.random());
+    const attempted = hasHung ? { ...reminder, timeouts: (reminder.timeouts ?? 0) + 1 } : reminder;
+    const retry = afterFailure(attempted, this.clock.wallClock(), hosted.parts.runtime.random());
     if (isRetried) this.put(retry);
     hosted.parts.handlerFailed(hosted.definition.type, name, reminder.pattern, error);
     this.report(retry, truncate(messageOf(error), MAX_REASON_CHARS));

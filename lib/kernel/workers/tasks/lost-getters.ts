@@ -1,5 +1,5 @@
 // Finds the getters that a step's result loses, because class instances are saved as plain objects. Without this, code
-// that reads such a getter would compile, and silently get `undefined`.
+// that reads such a getter would compile, and silently get `undefined`. A result that can't be saved at all is lost whole.
 import { types } from 'node:util';
 import { isObject } from '../../../common/collections/type-guards.js';
 
@@ -12,6 +12,8 @@ export interface LostGetters {
   /** The name of the instance's class. */
   readonly type: string;
   readonly names: readonly string[];
+  /** Set if the whole value is lost. It says why that can't be saved. */
+  readonly reason?: string;
 }
 
 const gettersByPrototype = new WeakMap<object, readonly string[]>();
@@ -19,9 +21,39 @@ const gettersByPrototype = new WeakMap<object, readonly string[]>();
 /** Returns the getters that the value itself has lost, if any. */
 export function lostGettersOf(value: unknown, copy: unknown): LostGetters | undefined {
   if (!isPlain(copy) || !isObject(value)) return undefined;
+  const { type, names: all } = classOf(value);
+  const names = all.filter((name) => !Object.hasOwn(copy, name));
+  return names.length > 0 ? { type, names } : undefined;
+}
+
+/** Describes a result that can't be saved. With its `names`, 0.8.0 also notices a read of it after a rollback. */
+export function wholeLossOf(value: object, reason: string): LostGetters {
+  const { type, names } = classOf(value);
+  const keys = new Set([...Object.keys(value), ...names].filter((name) => name !== 'then'));
+  return { type, names: [...keys].slice(0, MAX_GETTERS), reason };
+}
+
+/** Returns a stand-in for a lost result, which calls `use` if it's used for anything but being awaited. */
+export function lostResult(use: (what: string) => undefined): object {
+  const read = (_: object, key: PropertyKey): undefined => use(`"${String(key)}"`);
+  return new Proxy(
+    {},
+    {
+      get: (target, key) => (key === 'then' ? undefined : read(target, key)),
+      has: (target, key) => read(target, key) ?? false,
+      getOwnPropertyDescriptor: read,
+      ownKeys: () => use('the keys') ?? [],
+      getPrototypeOf: () => use('the class') ?? null,
+    },
+  );
+}
+
+function classOf(value: object): LostGetters {
   const prototype = Object.getPrototypeOf(value) as { readonly constructor?: { name?: unknown } } | null;
-  const names = prototype ? gettersOf(prototype).filter((name) => !Object.hasOwn(copy, name)) : [];
-  return names.length > 0 ? { type: String(prototype?.constructor?.name || 'its class'), names } : undefined;
+  return {
+    type: String(prototype?.constructor?.name || 'its class'),
+    names: prototype ? gettersOf(prototype) : [],
+  };
 }
 
 /** Like `lostGettersOf`, for the outermost instance at any depth. */

@@ -11,6 +11,11 @@ import type { StartedOperation } from './started-operation.interface.js';
 /** The objects that each unfinished operation has added to the state. */
 const addedBy = new WeakMap<StartedOperation, WeakSet<object>>();
 
+/** The number of parts above which an unmarked value counts as large. */
+const LARGE = 1_000;
+/** The large unmarked values that had none of the state's objects, such as caches, each with its size at that time. */
+const searchedSizes = new WeakMap<object, number>();
+
 /**
  * Runs the function of an update or a `withState`, and notes the objects that it adds to the state fields.
  *
@@ -35,9 +40,9 @@ export function copyTaskObjects(owner: OwningActivation, values: object, operati
   if (!added) return;
   addedBy.delete(operation);
   const copies = new Map<unknown, object>();
-  for (const object of objectsIn(owner, values))
-    if (added.has(object)) copies.set(object, shallowCopy(object));
-  const holders = new Set([values, owner.instance ?? values]);
+  const objects = objectsIn(owner, values);
+  for (const object of objects) if (added.has(object)) copies.set(object, shallowCopy(object));
+  const holders = new Set<object>();
   const replace = (value: unknown): unknown => {
     const next = copies.get(value) ?? value;
     if (isData(next)) holders.add(next);
@@ -46,7 +51,40 @@ export function copyTaskObjects(owner: OwningActivation, values: object, operati
   // A state field may not be enumerable.
   for (const { key, isHidden } of owner.hosted.definition.fields ?? [])
     if (!isHidden) replaceProperty(values, key, replace);
+  const { instance = {} } = owner;
+  for (const key of Object.keys(instance))
+    replaceProperty(instance, key, (value) =>
+      isData(value) && leadsTo(objects, value) ? replace(value) : value,
+    );
   for (const holder of holders) replaceChildren(holder, replace);
+}
+
+/** True if an unmarked field's value has one of the state's objects. A large one that has none is searched only where it grows. */
+function leadsTo(stateObjects: ReadonlySet<object>, value: object): boolean {
+  const searched = searchedSizes.get(value);
+  const found = new Set(searched === undefined ? [value] : itemsAfter(value, searched).filter(isData));
+  let count = 0;
+  searchedSizes.delete(value);
+  for (const object of found) {
+    if (stateObjects.has(object)) return true;
+    for (const child of childrenOf(object)) {
+      count++;
+      if (isData(child)) found.add(child);
+    }
+  }
+  if (searched !== undefined || count > LARGE) searchedSizes.set(value, sizeOf(value));
+  return false;
+}
+
+/** Counting a plain object's keys would take as long as listing them. */
+function sizeOf(value: object): number {
+  if (types.isMap(value) || types.isSet(value)) return value.size;
+  return Array.isArray(value) ? value.length : 0;
+}
+
+function itemsAfter(value: object, size: number): unknown[] {
+  if (sizeOf(value) <= size) return [];
+  return (Array.isArray(value) ? value : [...(value as Set<unknown>).values()]).slice(size);
 }
 
 function objectsIn({ hosted }: OwningActivation, values: object): Set<object> {

@@ -283,6 +283,23 @@ describe('timeoutMs', () => {
     expect([job.runs.length, job.failed, job.missed]).toMatchObject([1, [failure], []]);
   });
 
+  it.each([
+    ['0 * * * * *', 60 * 60],
+    ['0 0 */3 * * *', 3 * 60 * 60],
+  ])(
+    'defaults to the period of %s, but at least an hour, and then lets the job continue',
+    async (expression, seconds) => {
+      const job = new JobSwarm({ expression, work: never });
+      await job.form(1);
+      await job.until(() => job.runs.length === 1, seconds * SECOND);
+      await job.advance((seconds - 10) * SECOND);
+      expect(job.failed).toEqual([]);
+      await job.advance((seconds > 3_600 ? seconds + 30 : 150) * SECOND);
+      expect(job.failed[0]).toMatchObject({ reason: `it timed out after ${seconds * SECOND} ms` });
+      expect(job.runs.length).toBeGreaterThan(1);
+    },
+  );
+
   it('delays the next run until the timed-out method returns', async () => {
     const hung = promiseWithResolvers<void>();
     const job = await duringFirstRun({

@@ -4,7 +4,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import type { Runtime } from '../../../../lib/common/runtime/runtime.interface.js';
-import { HttpShutdown } from '../../../../lib/nest/module/http-shutdown.js';
+import { endlessResponses, HttpShutdown } from '../../../../lib/nest/module/http-shutdown.js';
 import { isPending } from '../../../support/is-pending.js';
 
 const DEADLINE = 25_000;
@@ -49,21 +49,23 @@ it('calls the listener once, while the server is still listening', async () => {
   expect(calls).toEqual([true]);
 });
 
-it('stops listening, and waits only for the responses that are being computed', async () => {
+it('stops listening, and waits for the responses, but ends subscriptions once only streamed ones are left', async () => {
   const calls: string[] = [];
-  const { server, shutdown, request, close } = await start(() => calls.push('closing'));
-  const [streamed, computed] = [await request(), await request()];
+  const { server, shutdown, request, timers } = await start();
+  const [streamed, computed, endless] = [await request(), await request(), await request()];
   streamed.response.write('a');
-  const finished = shutdown.finishRequests();
-  expect([server.listening, await isPending(finished)]).toEqual([false, true]);
+  endlessResponses.add(endless.response);
+  endless.response.write('a');
+  const finished = shutdown.finishRequests(() => calls.push('end'));
+  expect([server.listening, await isPending(finished), calls]).toEqual([false, true, []]);
   computed.response.end('done');
+  expect(await text(await computed.received)).toBe('done');
+  timers.pop()!.task();
+  expect([await isPending(finished), calls]).toEqual([true, ['end']]);
+  streamed.response.end('b');
   await finished;
-  expect([await text(await computed.received), calls]).toEqual(['done', []]);
-  const closed = close();
-  streamed.response.end();
-  await text(await streamed.received);
-  await closed;
-  expect(calls).toEqual(['closing']);
+  expect(await text(await streamed.received)).toBe('ab');
+  (await endless.received).on('error', () => {});
 });
 
 it.each(['before', 'during'])('waits for a route whose client has left %s the shutdown', async (when) => {
@@ -74,7 +76,7 @@ it.each(['before', 'during'])('waits for a route whose client has left %s the sh
     await Promise.all([once(response, 'close'), expect(received).rejects.toThrow('socket hang up')]);
   };
   if (when === 'before') await leave();
-  const finished = shutdown.finishRequests();
+  const finished = shutdown.finishRequests(() => {});
   if (when === 'during') await leave();
   expect(await isPending(finished)).toBe(true);
   response.end('done');

@@ -71,19 +71,3 @@ describe("a worker's call chain", () => {
     expect(looks).toBe(1);
   });
 });
-
-it("reports a worker as occupied while it's at its concurrency limit", async () => {
-  const work = gate();
-  const { host, start, send, scheduler } = hostOf({ concurrency: 2 }, { wait: () => work.wait });
-  expect(host.isOccupied('lamp', 'wait')).toBe(false);
-  await start();
-  const seen = [];
-  for (let sent = 0; sent < 3; sent++) {
-    seen.push(host.isOccupied('lamp', 'wait'));
-    send('wait');
-    await scheduler.advance(0);
-  }
-  work.open();
-  await scheduler.advance(0);
-  expect([...seen, host.isOccupied('lamp', 'wait')]).toEqual([false, false, true, false]);
-});

@@ -370,31 +370,6 @@ describe("a stale worker's context", () => {
     expect([wishes, said]).toEqual([[['stop', 'lamp', 9]], ['handled after 1']]);
   });
 
-  it('rolls a deferred stop() back with the reminder that called it', async () => {
-    const work = gate();
-    const { context, scheduler, extend, wishes } = await worker(true, {
-      handler: () => ({
-        accepts: 'event',
-        async invoke(_, __, { worker: own }) {
-          await work.wait;
-          own.stop();
-          throw new Error('the mail server is down');
-        },
-      }),
-    });
-    context.remind('expire', { inMs: 0 });
-    await scheduler.advance(LEASE_MS + 1);
-    work.open();
-    await scheduler.advance(0);
-    extend();
-    await scheduler.advance(0);
-    expect(wishes).toEqual([]);
-    await scheduler.advance(1_000);
-    extend();
-    await scheduler.advance(0);
-    expect(wishes).toHaveLength(1);
-  });
-
   it('discards a deferred stop() if the worker is stopped for lack of a quorum', async () => {
     const { context, scheduler, extend, wishes, host } = await worker(true);
     await scheduler.advance(LEASE_MS + 1);

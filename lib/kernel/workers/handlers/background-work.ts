@@ -1,8 +1,8 @@
 // Keeps a stored worker's row in line with its instance's background work. One with a timer or a subscription is in the group
 // `RESIDENTS`, so sleep, failover, and restarts treat it like any member. A message's changes to that are saved with the message.
-import type { OwningActivation } from './handlers/owning-activation.interface.js';
-import type { BackgroundWork } from './handlers/worker-services.interface.js';
-import type { WorkerInstance } from './handlers/worker-instance.js';
+import type { OwningActivation } from './owning-activation.interface.js';
+import type { BackgroundWork } from './worker-services.interface.js';
+import type { WorkerInstance } from './worker-instance.js';
 
 type Owner = Pick<
   OwningActivation,
