@@ -4,8 +4,8 @@ import { READ_ONLY_METADATA } from './worker-metadata.js';
  * Marks a handler that changes no state field and no reminder. It bypasses the mailbox, so it runs even while a
  * long handler is in progress, and the state isn't serialized after it. `ref.live()` and feed snapshots require it.
  *
- * The handler sees every change whose call has resolved, and may see the partial changes of a running handler. It
- * may run more than once for one call. `save()`, `remind()`, and `cancelReminder()` throw in it.
+ * The handler sees every change whose call has resolved, and may see a running handler's changes, which a failure can
+ * undo. So use a plain handler for an ordinary read. It may run more than once for one call. `save()`, `remind()`, and `cancelReminder()` throw in it.
  *
  * @example
  * ```ts

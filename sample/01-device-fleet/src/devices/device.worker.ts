@@ -2,7 +2,6 @@ import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
 import {
   OnHandoff,
   type OnWorkerStart,
-  ReadOnly,
   SwarmContext,
   SwarmState,
   SwarmWorker,
@@ -54,7 +53,6 @@ export class DeviceWorker implements OnWorkerStart<DeviceArgs> {
     return (this.total += value);
   }
 
-  @ReadOnly()
   @MessagePattern()
   state(@Ctx() ctx: SwarmContext): DeviceState {
     const { id, model, total, readings } = this;
