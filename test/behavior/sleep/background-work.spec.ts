@@ -32,8 +32,8 @@ class Plain {
     return this.work(context);
   }
 
-  protected work(_: SwarmContext): unknown {
-    return undefined;
+  protected work(context: SwarmContext): unknown {
+    return context.pattern;
   }
 
   @ReadOnly()
