@@ -48,7 +48,13 @@ export class InstanceTimer implements Turn, PendingTimer {
   }
 
   cancel(): void {
-    if (this.instance.timers?.delete(this)) backgroundWorkChanged(this.owner, this.instance);
+    const { owner, instance } = this;
+    const number = instance.timers?.get(this);
+    if (number !== undefined) {
+      instance.timers!.delete(this);
+      owner.fields?.checkpoint?.timerCanceled(this, number);
+      backgroundWorkChanged(owner, instance);
+    }
     this.timer?.cancel();
   }
 

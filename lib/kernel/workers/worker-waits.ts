@@ -5,6 +5,9 @@ import type { Activation } from './activation.js';
 import type { CallScope } from './handlers/call-scope.js';
 import type { Message } from './mailbox/message.js';
 
+/** Stands in for the pattern of a wait for `unregister()`, which in turn waits for the worker's running handler. */
+export const UNREGISTERING = '@swarm.unregister';
+
 /** Names a handler's call. Without a pattern, the handler is waiting for the worker's start. */
 export interface WaitingCall {
   readonly sender: string;
@@ -53,6 +56,7 @@ export class WorkerWaits {
 
   blockerOf(call: WaitingCall): Blocker | undefined {
     const worker = this.activations.get(call.name);
+    if (worker && call.pattern === UNREGISTERING) return this.describe(worker, worker.undoableScope, false);
     if (!worker || worker.isEnded) return undefined;
     if (!worker.hasStarted) return this.describe(worker, worker.startScope, false);
     const isCall = matcherOf(call);

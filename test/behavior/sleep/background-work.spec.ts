@@ -244,6 +244,32 @@ describe('a timer', () => {
     await expect(swarm.ref('b', Game, true).call('read')).rejects.toThrow('in onWorkerCreate');
   });
 
+  it("isn't postponed by refused requests that set it again", async () => {
+    @SwarmWorker()
+    class Auction extends Plain {
+      private timer?: { cancel(): void };
+
+      onWorkerStart(worker: WorkerContext): void {
+        this.timer?.cancel();
+        this.timer = worker.setTimeout(() => this.count++, 2_000);
+      }
+
+      protected override work({ worker }: SwarmContext): void {
+        this.count += 100;
+        this.onWorkerStart(worker);
+        throw new Error('too low');
+      }
+    }
+
+    const kit = await createTestWorker(Auction, { logger: false });
+    onTestFinished(() => kit.close());
+    for (let bid = 0; bid < 3; bid++) {
+      await expect(kit.ref.call('touch')).rejects.toThrow('too low');
+      await kit.advance(800);
+    }
+    expect(await kit.ref.call('read')).toBe(1);
+  });
+
   it('keeps its due time while another one keeps restarting the worker', async () => {
     @SwarmWorker()
     class Meter extends Plain {

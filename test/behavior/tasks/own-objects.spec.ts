@@ -93,3 +93,43 @@ it("searches a large cache only once, but still finds the state's objects that a
   });
   expect(orders.at(-1)!.status).toBe('paid');
 });
+
+it('keeps an index right that is a class of its own, or in a #private field of a class with onWorkerUndo()', async () => {
+  class Index {
+    readonly orders: Order[] = [];
+  }
+
+  @SwarmWorker()
+  class Store {
+    @SwarmState() readonly orders: Order[] = [];
+    @SwarmTask() readonly job = new DurableTask((task, order: Order) =>
+      task.update('add', () =>
+        [this.orders, this.index.orders, this.#all].forEach((list) => list.push(order)),
+      ),
+    );
+    private readonly index = new Index();
+    #all: Order[] = [];
+
+    onWorkerUndo(): void {
+      this.#all = [...this.orders];
+    }
+
+    @MessagePattern()
+    start(): void {
+      this.job.start(newOrder());
+    }
+
+    @MessagePattern()
+    pay() {
+      this.index.orders[0]!.status = 'paid';
+      this.#all[0]!.lines = [];
+      return this.orders;
+    }
+  }
+
+  const kit = await createTestWorker(Store);
+  onTestFinished(() => kit.close());
+  await kit.ref.call('start');
+  await kit.advance(1_000);
+  expect(await kit.ref.call('pay')).toEqual([{ status: 'paid', lines: [] }]);
+});

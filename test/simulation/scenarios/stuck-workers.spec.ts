@@ -188,6 +188,21 @@ describe('a cycle of calls', () => {
     }),
   );
 
+  it('is found through unregister()', () =>
+    withCarts(async ({ swarm, codes, add }) => {
+      codes['remove'] = (cart, _, node) => node.sleep(50).then(() => cart.swarm.unregister('bob'));
+      codes['report'] = (...args) => args[2].sleep(100).then(() => back(...args));
+      await Promise.all([add('ann'), add('bob')]);
+      const calls = [
+        swarm.ref('ann', 'Cart').call('run', 'remove'),
+        swarm.ref('bob', 'Cart').call('run', 'report'),
+      ];
+      expect(await Promise.all(calls.map(replyOf))).toEqual([
+        true,
+        expect.stringContaining('closes a cycle'),
+      ]);
+    }));
+
   it("fails no call that a short handler doesn't await", () =>
     withCarts(async ({ world, swarm, codes, add }) => {
       codes['notify'] = (...args) => (void back(...args), args[2].sleep(400));

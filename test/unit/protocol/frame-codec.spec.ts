@@ -172,7 +172,7 @@ describe('frame codec', () => {
     }
     const last = bytesOf(snapshot(mostStatus, allFlags));
     for (const [fromEnd, field] of [
-      // The last four bytes are the empty `crashes`, `replicaNodes`, `lacksReplicas`, and `groupStamps` fields.
+      // The last four bytes are the empty `crashes`, `replicaNodes`, `lacksReplicas`, and `staysAwake` fields.
       [5, 'flags'],
       [6, 'status'],
     ] as const) {

@@ -91,7 +91,7 @@ export class UnmarkedFields {
 /** Returns `undefined` if the instance has no unmarked field. Call it only while the instance has its object. */
 export function unmarkedFieldsOf(hosted: HostedType, instance: WorkerInstance): UnmarkedFields | undefined {
   const object = instance.object!;
-  const { markedKeys, hasPrivateMembers } = (hosted.members ??= membersOf(hosted, object));
+  const { markedKeys, hasPrivateMembers } = membersOf(hosted, object);
   let list: UnmarkedFields | undefined;
   if (hasPrivateMembers) (list = new UnmarkedFields(hosted)).opaque = 'a #private member';
   for (const key in object)
@@ -111,13 +111,15 @@ export function unmarkedChangeSince(
   return (earlier ?? new UnmarkedFields(hosted)).changeUntil(unmarkedFieldsOf(hosted, instance));
 }
 
-function membersOf({ definition }: HostedType, object: object): NonNullable<HostedType['members']> {
-  const { fields = [], tasks = [], feeds } = definition;
+/** Describes the members of an instance's class. */
+export function membersOf(hosted: HostedType, object: object): NonNullable<HostedType['members']> {
+  if (hosted.members) return hosted.members;
+  const { fields = [], tasks = [], feeds } = hosted.definition;
   const markedKeys = new Set([...[...fields, ...tasks].map(({ key }) => key), ...(feeds?.keys() ?? [])]);
   let hasPrivateMembers = false;
   for (let cls: unknown = object.constructor; typeof cls === 'function'; cls = Object.getPrototypeOf(cls))
     hasPrivateMembers ||= PRIVATE_MEMBER.test(Function.prototype.toString.call(cls));
-  return { markedKeys, hasPrivateMembers };
+  return (hosted.members = { markedKeys, hasPrivateMembers });
 }
 
 /** False for a Node.js timer, among others, because nothing shows whether it has been cleared. */

@@ -62,6 +62,8 @@ export class WorkerInstance {
   declare timerCount: number | undefined;
   /** During a restart, the timers of the previous instance that the next one has yet to set again, by shape, newest first. */
   declare earlierTimers: Map<string, PendingTimer[]> | undefined;
+  /** The timers that the message has canceled whose failure has discarded it. Their successors keep their due times too. */
+  declare undoneTimers: ReadonlyMap<PendingTimer, number> | undefined;
   /** The number of its open subscriptions. */
   declare subscriptions: number | undefined;
   /** True if the application has read its signal. */
@@ -125,8 +127,14 @@ export class WorkerInstance {
 
   /** Lets the next instance's timers keep the due times of this one's. Call it before `cancelTimers`. */
   passOnTimers(): void {
-    if (this.timers?.size)
-      this.earlierTimers = groupBy([...this.timers.keys()].toReversed(), ({ shape }) => shape);
+    const newestFirst = [...(this.timers ?? []), ...(this.undoneTimers ?? [])].sort(
+      ([, one], [, other]) => other - one,
+    );
+    if (newestFirst.length > 0)
+      this.earlierTimers = groupBy(
+        newestFirst.map(([timer]) => timer),
+        ({ shape }) => shape,
+      );
   }
 
   cancelTimers(): void {

@@ -7,6 +7,8 @@ import { Buffer } from 'node:buffer';
 import { types } from 'node:util';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { StartedOperation } from './started-operation.interface.js';
+import { membersOf } from '../fields/unmarked-fields.js';
+import { isObject } from '../../../common/collections/type-guards.js';
 
 /** The objects that each unfinished operation has added to the state. */
 const addedBy = new WeakMap<StartedOperation, WeakSet<object>>();
@@ -51,12 +53,20 @@ export function copyTaskObjects(owner: OwningActivation, values: object, operati
   // A state field may not be enumerable.
   for (const { key, isHidden } of owner.hosted.definition.fields ?? [])
     if (!isHidden) replaceProperty(values, key, replace);
-  const { instance = {} } = owner;
+  const { instance = {}, hosted } = owner;
+  const { isProvider, undo } = hosted.definition;
   for (const key of Object.keys(instance))
-    replaceProperty(instance, key, (value) =>
-      isData(value) && leadsTo(objects, value) ? replace(value) : value,
-    );
+    replaceProperty(instance, key, (value) => {
+      // An index can be a class of its own. Below that, an instance could lead anywhere, even into the swarm.
+      if (!isObject(value) || types.isProxy(value) || isProvider?.(value) || !leadsTo(objects, value))
+        return value;
+      holders.add(copies.get(value) ?? value);
+      return replace(value);
+    });
   for (const holder of holders) replaceChildren(holder, replace);
+  // Only the class can reach an index in such a member.
+  if (undo && owner.instance && membersOf(hosted, instance).hasPrivateMembers)
+    owner.runHook('onWorkerUndo', () => undo(instance));
 }
 
 /** True if an unmarked field's value has one of the state's objects. A large one that has none is searched only where it grows. */
