@@ -65,7 +65,7 @@ describe('the oracle', () => {
     ['', [first, second], [1, 2]],
     ['lost', [first, second], [2]],
     ['lost', [first, call(2, 'task')], [1]],
-    ['announced', [first, call(9, 'timer')], [1]],
+    ['announced', [first, call(9, 'announce', { acknowledgedAt: undefined })], [1]],
     ['lost', [first, call(2, 'order')], [1]],
     ['', [first, refused], [1]],
     ['refused', [first, refused], [1, 2]],
@@ -91,7 +91,7 @@ describe('the oracle', () => {
     ['unavailable', [first], undefined],
     ['idle', [call(1, 'read', { seen: [] })], []],
   ])('reports "%s"', (kind, calls, final) => {
-    const announced = new Set(calls.flatMap(({ id, pattern }) => (pattern === 'timer' ? id : [])));
+    const announced = new Set(calls.flatMap(({ id, pattern }) => (pattern === 'announce' ? id : [])));
     const violations = violationsOf({ calls, announced, finals: new Map([['w', final]]) }, checks);
     expect(violations.map((one) => one.split(':')[0]).join()).toBe(kind);
   });

@@ -7,6 +7,8 @@ export interface Checks {
   readonly noFailures: boolean;
   /** With `noFailures`, a call may still fail with `CallInterruptedError`. */
   readonly mayInterrupt: boolean;
+  /** With `noFailures`, a call may still fail because a failed handler's late branch has changed the state (atomicity's rule 6). */
+  readonly mayRestart?: boolean;
   /** The calls of one node are applied in the order in which it sent them. */
   readonly nodeOrder: boolean;
   /** False if the entries have no order. */
@@ -75,7 +77,8 @@ class ListHistory {
       isAcknowledged(call) && !call.isRefused && (PUTS.includes(pattern) || DEFERRED.has(pattern));
     const anomalies = {
       lost: isMissing && (isOwed || this.seen.has(id)),
-      announced: isMissing && this.announced.has(id),
+      // A global timer's cast is sent even if its change is lost.
+      announced: isMissing && pattern !== 'timer' && this.announced.has(id),
       doubled: final.indexOf(id) !== final.lastIndexOf(id),
       refused: call.isRefused && (isPresent || this.seen.has(id)),
       // A global timer is a side effect of its handler, which that error doesn't rule out.
@@ -90,6 +93,7 @@ class ListHistory {
         checks.noFailures &&
         call.error !== undefined &&
         !(checks.mayInterrupt && call.isInterrupted) &&
+        !(checks.mayRestart && call.error.includes('has restarted from its last good state')) &&
         pattern !== 'fail' &&
         !this.overlapsEnding(call),
       stale: this.isStale(call),

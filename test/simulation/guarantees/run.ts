@@ -211,6 +211,7 @@ class GuaranteeRun {
     return {
       noFailures: (guarantee === 'deploy' || guarantee === 'retry') && startsInTime,
       mayInterrupt: guarantee === 'retry' && plan.calls === 'plain',
+      mayRestart: plan.refusals === 'branches',
       nodeOrder: (guarantee === 'deploy' || this.onlyStepsAside) && plan.calls !== 'concurrent',
       isOrdered: plan.state !== 'reminders',
     };
