@@ -46,7 +46,11 @@ export async function define(
 
 /** Creates the `SwarmContext` for one message. */
 export function message(pattern = 'test'): SwarmContext {
-  const methods = { onCallerGone: () => () => undefined, track: MessageContext.prototype.track };
+  const methods = {
+    onCallerGone: () => () => undefined,
+    track: MessageContext.prototype.track,
+    untilAbandoned: (work: unknown) => work,
+  };
   const fields = { worker: {}, pattern, from: 'a@127.0.0.1:1', deadline: undefined, ...methods };
   return fields as unknown as SwarmContext;
 }
