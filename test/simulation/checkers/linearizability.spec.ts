@@ -798,6 +798,7 @@ describe('NameHistory', () => {
 describe('the error outcome table', () => {
   const samples: ReadonlyArray<errors.SwarmError> = [
     new errors.AlreadyRegisteredError({ name: 'n' }),
+    new errors.CallCycleError('blink', [{ worker: 'lamp', handler: 'dim' }]),
     new errors.CallInterruptedError('lamp', 'blink', 'its node crashed'),
     new errors.CallTimeoutError('o', 1),
     new errors.IdempotencyError('n', 'k'),

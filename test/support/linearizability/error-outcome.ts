@@ -25,6 +25,7 @@ export const OUTCOMES: Readonly<Record<string, Outcome | OutcomesByClass>> = {
   ERR_SWARM_WORKER_NOT_FOUND: 'definite',
   ERR_SWARM_WORKER_TYPE_MISMATCH: 'definite',
   // Rejected by the worker's host instead of being handled.
+  ERR_SWARM_CALL_CYCLE: 'definite',
   ERR_SWARM_IDEMPOTENCY: 'definite',
   ERR_SWARM_MAILBOX_FULL: 'definite',
   ERR_SWARM_UNKNOWN_PATTERN: 'definite',
