@@ -41,6 +41,7 @@ export async function startOrders(
   @SwarmWorker({ idleMs: 50 })
   class Order {
     @SwarmState() private total = 0;
+    private refunds = 0;
 
     @SwarmTask() private readonly mail = new DurableTask(async (task) => {
       await task.step('send', () => () => 'unsavable');
@@ -75,6 +76,7 @@ export async function startOrders(
     @MessagePattern('refund')
     refund(): never {
       this.total--;
+      this.refunds++;
       throw new Error('the bank is closed');
     }
   }
