@@ -58,7 +58,7 @@ describe.each(SETUPS)('the status on %s', (_, open) => {
     }
     const status = await cli('status');
     expect(status).toMatch(
-      /^0 .*\nInfo: 3 Order restarts in the last hour, because the handler "refund" failed, and it changed the unmarked field "refunds"\n.*order-\d.*\n.*Check first/,
+      /^0 .*\nInfo: 3 Order restarts in the last hour, because the handler "refund" failed, and it changed the unmarked field "refunds"\n.*order-\d.*\n.*add onWorkerUndo/,
     );
     expect(status).not.toContain('"pay"');
   });

@@ -100,6 +100,8 @@ export async function callCycles(seed: number): Promise<Outcome> {
       await world.sleep(random(3) * 40);
     }
     await Promise.all(payments);
+    // The accounts may still be stuck.
+    if (violations.length > 0) return;
     let total = 0;
     for (let index = 0; index < ACCOUNTS; index++)
       total += (await ref(`account-${index}`).call('read')) as number;
