@@ -5,8 +5,7 @@ import type { RegistrationParts } from '../registration/registration-parts.js';
 import type { Row } from '../registry/row.js';
 import { type CallScope, scopeStorage } from '../workers/handlers/call-scope.js';
 import type { OwningActivation } from '../workers/handlers/owning-activation.interface.js';
-import type { GroupServices } from '../workers/handlers/worker-services.interface.js';
-import type { BackgroundWork } from '../workers/handlers/worker-services.interface.js';
+import type { BackgroundWork, GroupServices } from '../workers/handlers/worker-services.interface.js';
 import { RESIDENTS } from '../../protocol/hidden-group.js';
 
 /** What an activation that has changed its groups since its start has to remember. */

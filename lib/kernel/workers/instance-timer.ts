@@ -2,10 +2,9 @@
 // overlaps with a handler or a move. An interval is set again only after its run, so runs never pile up.
 import { MAX_TIMER_MS, type Timer } from '../../common/runtime/runtime.interface.js';
 import type { ActivationInternals } from './activation-internals.interface.js';
-import type { WorkerInstance } from './handlers/worker-instance.js';
+import type { PendingTimer, WorkerInstance } from './handlers/worker-instance.js';
 import { Message, type RunHandler, type Turn } from './mailbox/message.js';
 import { backgroundWorkChanged } from './handlers/background-work.js';
-import type { PendingTimer } from './handlers/worker-instance.js';
 import { scopeStorage } from './handlers/call-scope.js';
 
 export type TimerKind = 'setTimeout' | 'setInterval';
@@ -42,7 +41,7 @@ export class InstanceTimer implements Turn, PendingTimer {
     instance.addTimer(this);
     backgroundWorkChanged(owner, instance);
     if (!owner.hasStarted) owner.fields?.startHasScheduled(this.ms);
-    // Otherwise, a timer that keeps failing would starve the slower ones, because each restart would set them back.
+    // A restart keeps the due times, or a timer that keeps failing would starve the slower ones.
     const earlier = instance.earlierTimers?.get(this.shape)?.pop();
     this.schedule(earlier && Math.max(0, earlier.dueAt - owner.hosted.parts.runtime.calendar.now()));
   }

@@ -65,7 +65,7 @@ export class WorkerWaits {
       ...worker.mailbox.runningCalls,
       ...(worker.readers?.reads.mailbox.runningCalls ?? []),
     ].filter(isCall);
-    // Otherwise, nothing shows which of them the sender's handler has called.
+    // If several match, nothing shows which of them the sender's handler is waiting for.
     return running.length === 1
       ? this.describe(worker, running[0]!.handledIn as CallScope | undefined, false)
       : undefined;

@@ -1,14 +1,13 @@
 import { Injectable } from '@nestjs/common';
 import { logIfUnawaited } from '../../common/runtime/log-if-unawaited.js';
 import { assertMayAct, whyUnsent } from '../../kernel/workers/handlers/call-scope.js';
-import { assertName } from '../../kernel/workers/api/name-rules.js';
+import { assertGroupName, assertName } from '../../kernel/workers/api/name-rules.js';
 import type { GroupRef, MemberOutcome } from './group-ref.interface.js';
 import { KernelHolder } from './kernel-holder.js';
 import type { CallOptions } from './message-types.js';
 import { messageToGroup, nameOfTarget, outgoingCall, propagatorOf } from './send-message.js';
 import { WorkerRefs } from './worker-ref.js';
 import type { OwnRef, WorkerRef } from './worker-ref.interface.js';
-import { assertGroupName } from '../../kernel/workers/api/name-rules.js';
 
 /**
  * Manages groups of workers and sends messages to all members of a group. A group exists as long as it has

@@ -16,7 +16,7 @@ import { unmarkedChangeSince, type UnmarkedFields, unmarkedFieldsOf } from './un
 export interface InstanceBefore {
   /** Not set if the class has `onWorkerUndo`. */
   readonly unmarked: UnmarkedFields | undefined;
-  /** The image of each plain field, which has its very objects. Not set if nothing else may have those. */
+  /** The image of each plain field, which references its objects. Set only if other code may reference them too. */
   readonly images: readonly Slots[] | undefined;
   readonly timerCount: number;
   readonly pendingTimers: number;

@@ -1,16 +1,12 @@
 // Keeps a stored worker's row in line with its instance's background work. One with a timer or a subscription is in the group
 // `RESIDENTS`, so sleep, failover, and restarts treat it like any member. A message's changes to that are saved with the message.
+import type { HostedType } from './hosted-type.js';
 import type { OwningActivation } from './owning-activation.interface.js';
 import type { BackgroundWork } from './worker-services.interface.js';
 import type { WorkerInstance } from './worker-instance.js';
 
-type Owner = Pick<
-  OwningActivation,
-  'name' | 'hosted' | 'current' | 'hasStarted' | 'runsHandler' | 'isWindingDown'
->;
-
 /** Called when an instance has set or lost a timer or a subscription, or has first used its signal. */
-export function backgroundWorkChanged(owner: Owner, instance: WorkerInstance): void {
+export function backgroundWorkChanged(owner: OwningActivation, instance: WorkerInstance): void {
   const { definition, parts } = owner.hosted;
   if (definition.residents !== 'working' || instance.hasOtherWork) return;
   instance.hasOtherWork = true;
@@ -21,7 +17,7 @@ export function backgroundWorkChanged(owner: Owner, instance: WorkerInstance): v
 }
 
 /** Called when a message is about to be saved, or the worker has become idle. */
-export function recordChangedWork(owner: Owner): void {
+export function recordChangedWork(owner: OwningActivation): void {
   const { current, hosted } = owner;
   // A move, a restart, or a shutdown ends the work, but the worker's next instance will continue it.
   if (current.hasOtherWork && owner.hasStarted && !owner.isWindingDown && hosted.parts.mayRunTasks())
@@ -29,12 +25,12 @@ export function recordChangedWork(owner: Owner): void {
 }
 
 /** Called when an instance has started. Its class may have changed since the row was written. */
-export function recordWork({ name, hosted, current }: Owner): void {
+export function recordWork({ name, hosted, current }: OwningActivation): void {
   current.hasOtherWork &&= false;
   hosted.parts.services.groups.setBackgroundWork(name, workOf(current, hosted));
 }
 
-function workOf(instance: WorkerInstance, { definition, isStored }: Owner['hosted']): BackgroundWork {
+function workOf(instance: WorkerInstance, { definition, isStored }: HostedType): BackgroundWork {
   if (!isStored || !definition.residents) return 'none';
   if (definition.residents === 'all' || instance.timers?.size || instance.subscriptions) return 'resident';
   return instance.usesSignal ? 'awake' : 'none';

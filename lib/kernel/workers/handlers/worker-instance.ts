@@ -62,7 +62,7 @@ export class WorkerInstance {
   declare timerCount: number | undefined;
   /** During a restart, the timers of the previous instance that the next one has yet to set again, by shape, newest first. */
   declare earlierTimers: Map<string, PendingTimer[]> | undefined;
-  /** The timers that the message has canceled whose failure has discarded it. Their successors keep their due times too. */
+  /** Set if a failed message has canceled timers, and then caused a restart. The next instance keeps their due times too. */
   declare undoneTimers: ReadonlyMap<PendingTimer, number> | undefined;
   /** The number of its open subscriptions. */
   declare subscriptions: number | undefined;

@@ -11,8 +11,7 @@ import type { HandlerEntry } from '../api/worker-definition.interface.js';
 import type { ReleaseBarrier } from './release-barrier.js';
 import type { OwningActivation } from '../handlers/owning-activation.interface.js';
 import type { SendCast } from '../revisions/held-cast.js';
-import type { WorkerInstance } from '../handlers/worker-instance.js';
-import type { InstanceContext } from '../handlers/worker-instance.js';
+import type { InstanceContext, WorkerInstance } from '../handlers/worker-instance.js';
 
 /** What all readers of one activation share. */
 export interface ReadParts {

@@ -64,7 +64,7 @@ export function copyTaskObjects(owner: OwningActivation, values: object, operati
       return replace(value);
     });
   for (const holder of holders) replaceChildren(holder, replace);
-  // Only the class can reach an index in such a member.
+  // Only the class can reach an index in a `#private` field.
   if (undo && owner.instance && membersOf(hosted, instance).hasPrivateMembers)
     owner.runHook('onWorkerUndo', () => undo(instance));
 }
