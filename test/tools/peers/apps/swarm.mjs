@@ -60,9 +60,9 @@ export async function application({ node, peers, store, location, hasTask, idleM
       this.done = Promise.withResolvers();
       this.task.start();
     }
-    /** A read-only handler can wait for the task without blocking its updates. */
+    /** A read-only handler can wait for the task without blocking its updates. A worker that has slept since has finished it. */
     result() {
-      return this.done.promise;
+      return this.done?.promise ?? this.total;
     }
   }
   decorate(WorkingCounter, 'task', SwarmTask());

@@ -13,6 +13,7 @@ const COMPARISONS = [
   ['With an idempotency key, over HTTP', 'swarm-keyed-http', 'restate-http', 'Restate'],
   ['Without a key', 'swarm-postgres', 'effect', 'Effect cluster'],
   ['Without a key', 'swarm-postgres', 'rivet', 'Rivet, forced to save each call'],
+  ['Without a key, over HTTP', 'swarm-postgres-http', 'rivet-http', 'Rivet, forced to save each call'],
   ['A workflow of three steps', 'swarm-task-http', 'restate-workflow-http', 'Restate'],
   ['A workflow of three steps', 'swarm-task-http', 'dbos-http', 'DBOS'],
   ['One process with SQLite', 'swarm-sqlite-http', 'workerd-http', 'workerd'],
@@ -24,10 +25,12 @@ export function headlinesOf({ node, machine, groups }) {
   const row = rowOf(groups, 'swarm-keyed');
   const ratio = (ours, theirs, load = 'awake') => ratioOf(groups, ours, theirs, load);
   const toSql = (load) => ratio('swarm-keyed', 'postgres-update', load);
+  const toRivet = (load) => ratio('swarm-postgres-http', 'rivet-http', load);
+  const toWorkflow = (load) => ratio('swarm-task-http', 'restate-workflow-http', load);
   const toRestate = (load) => ratio('swarm-keyed-http', 'restate-http', load);
   return [
     `**${figure(medianOf(row, 'awake'))} calls per second** to awake workers on three nodes, with ${IN_FLIGHT} in flight, each committed to PostgreSQL with its idempotency key (\`npm run bench:peers\`, version ${row.version.split(' ').at(-1)}). It's ${figure(medianOf(row, 'new'))} if each call creates its worker.`,
-    `**${toRestate('awake')} the rate of Restate for awake workers, and ${toRestate('new')} for new ones,** with both behind HTTP. Without a key, it's ${ratio('swarm-postgres', 'rivet')} and ${ratio('swarm-postgres', 'rivet', 'new')} that of Rivet, if Rivet is forced to save each call, which isn't its default.`,
+    `**${toRestate('awake')} the rate of Restate for awake workers, and ${toRestate('new')} for new ones,** with both behind HTTP. Without a key, it's ${toRivet('awake')} and ${toRivet('new')} that of Rivet, if Rivet is forced to save each call, which isn't its default. A workflow has ${toWorkflow('awake')} and ${toWorkflow('new')} Restate's rate.`,
     `**${toSql('awake')} the rate of one SQL statement** that does the same without actors. It's ${toSql('new')} for new workers, ${toSql('alone')} with one call in flight, and ${toSql('one')} if all calls go to one worker.`,
     `For these rates, all processes shared ${machine.cores} cores (${machine.cpu}), on Node.js ${node}. See [all figures and the method](docs/reference/performance.md).`,
   ];
@@ -37,7 +40,7 @@ export function headlinesOf({ node, machine, groups }) {
 export function ratiosOf({ groups }) {
   return [
     '### Ratios',
-    "This table divides nestjs-swarm's calls per second by the other system's:",
+    "This table divides nestjs-swarm's calls per second by the other system's in each round. It has the medians of those ratios, which can differ from the ratios of the medians below:",
     markdownTable(
       ['Call', 'Compared with', ...LOADS.map(({ title }) => title)],
       COMPARISONS.map(([label, ours, theirs, system]) =>

@@ -47,6 +47,7 @@ function methodOf({ node, machine, method, groups }) {
     'nestjs-swarm has its default options, a `secret`, and without a store, `ring()`. Its new workers sleep after 100 ms, so the rate includes that.',
     `The rows of a table take turns. Each figure is the median of ${method.repeats} turns of ${method.seconds} s, in calls per second, with the 99th percentile of the latency.`,
     `A † marks a rate that was still rising after a warm-up of ${method.warmUpSeconds} s.`,
+    "A cell is empty if its load wasn't run, or if the system failed under it.",
     'The list below each table says what has been saved at the reply.',
     `Versions: ${[...versions].join(', ')}.`,
   ].join('\n');
