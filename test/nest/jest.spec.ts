@@ -68,11 +68,11 @@ beforeAll(async () => {
     ...codeFiles([
       'docs/start/quick-start.md',
       'docs/guides/workers.md',
-      'docs/guides/sleep.md',
+      'docs/guides/lifecycle.md',
       'docs/guides/state.md',
       'docs/guides/reminders.md',
       'docs/guides/migrations.md',
-      'docs/guides/testing-repeats.md',
+      'docs/guides/testing.md',
       SKILL,
     ]),
   ].filter(([name]) => /^src\/(counters|orders|carts|boards|repeats|checkout)\/\w+\.worker\.ts$/.test(name));

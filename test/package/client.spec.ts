@@ -22,8 +22,7 @@ let folder: string;
 beforeAll(async () => {
   const [{ code = '' } = {}] = codeBelow(PAGE, '## Using it from React');
   const [{ code: wave = '' } = {}] = codeBelow('docs/recipes/frontends.md', '## Optimistic updates');
-  const pages = [PAGE, 'docs/guides/client-requests.md', 'docs/guides/tickets.md'];
-  ({ folder } = await transpilePages(pages, { 'src/lobby/chat.tsx': code, 'src/lobby/wave.tsx': wave }));
+  ({ folder } = await transpilePages([PAGE], { 'src/lobby/chat.tsx': code, 'src/lobby/wave.tsx': wave }));
 });
 afterAll(() => rm(folder, { recursive: true, force: true }));
 

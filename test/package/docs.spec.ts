@@ -139,20 +139,48 @@ describe('the README', () => {
 });
 
 describe('the guides and the pages for operators', () => {
-  const pages = PAGES.filter((page) => /^docs\/(guides|operate)\//.test(page));
+  const guides = PAGES.filter((page) => page.startsWith('docs/guides/'));
+  const operating = PAGES.filter((page) => page.startsWith('docs/operate/'));
+  const above = (pages: string[], bytes: number) =>
+    pages.filter((page) => Buffer.byteLength(textOf(page)) > bytes);
 
-  it('stay within 8 KB', () => {
-    expect(pages.filter((page) => Buffer.byteLength(textOf(page)) > 8_000)).toEqual([]);
+  it('stay within 18 KB and 8 KB', () => {
+    expect([...above(guides, 18_000), ...above(operating, 8_000)]).toEqual([]);
   });
 
   it('name no release', () => {
+    const pages = [...guides, ...operating];
     expect(pages.filter((page) => /(?<![\d.])0\.[1-9]\d*\.\d/.test(textOf(page)))).toEqual([]);
   });
 
   it('show code within the first 15 lines of each guide', () => {
-    const guides = pages.filter((page) => page.includes('/guides/'));
     expect(guides.filter((page) => !textOf(page).split('\n', 15).join().includes('```'))).toEqual([]);
   });
+
+  it('end each guide with its limits', () => {
+    expect(
+      guides.filter(
+        (page) =>
+          textOf(page)
+            .match(/^## .+/gm)
+            ?.at(-1) !== '## Limits',
+      ),
+    ).toEqual([]);
+  });
+});
+
+it('leads to a first application in under 50 KB', () => {
+  const path = 'docs/start/first-application.md';
+  const parts = linksOf(path)
+    .filter(({ file }) => file !== 'docs/README.md')
+    .map(({ file, anchor }) => {
+      if (anchor === undefined) return textOf(file);
+      return textOf(file)
+        .split(/^(?=#+ )/m)
+        .find((section) => anchorOf(/^#+ (.+)/.exec(section)![1]!) === anchor)!;
+    });
+  expect(parts.length).toBeGreaterThan(9);
+  expect(Buffer.byteLength([textOf(path), ...parts].join(''))).toBeLessThan(50_000);
 });
 
 it('generates llms.txt from an index that lists every page', async () => {
@@ -171,12 +199,12 @@ describe('the skill', () => {
     expect(description?.length).toBeLessThanOrEqual(1_024);
   });
 
-  it('has the five rules of docs/start/concepts.md', () => {
+  it('has the six rules of docs/start/concepts.md', () => {
     const rulesOf = (page: string) =>
       Array.from(textOf(page).matchAll(/^\d\. \*\*(.+?)\*\*/gm), ([, rule = '']) =>
         rule.replace(/\[(.+)\]\(.+\)/, '$1'),
       );
-    expect(rulesOf(SKILL)).toHaveLength(5);
+    expect(rulesOf(SKILL)).toHaveLength(6);
     expect(rulesOf(SKILL)).toEqual(rulesOf('docs/start/concepts.md'));
   });
 
@@ -215,17 +243,17 @@ function statusIn(source: string): string | undefined {
   return /super\([\s\S]*?,\s*(\d{3})\b/.exec(source)?.[1];
 }
 
-/** Returns the anchors that GitHub generates for a page's headings. */
+/** Returns the anchor that GitHub generates for a heading. */
+function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\w\- ]/g, '')
+    .replaceAll(' ', '-');
+}
+
 function anchorsOf(path: string): Set<string> {
   const headings = readFileSync(path, 'utf8').matchAll(/^#+ (.+)$/gm);
-  return new Set(
-    Array.from(headings, ([, heading = '']) =>
-      heading
-        .toLowerCase()
-        .replaceAll(/[^\w\- ]/g, '')
-        .replaceAll(' ', '-'),
-    ),
-  );
+  return new Set(Array.from(headings, ([, heading = '']) => anchorOf(heading)));
 }
 
 it('documents a Deployment whose grace period covers the drain and whose probe detects a shutdown in time', () => {

@@ -21,7 +21,6 @@ import { mongoStore } from 'nestjs-swarm/mongodb';
 import { mysqlStore } from 'nestjs-swarm/mysql';
 import { postgresStore } from 'nestjs-swarm/postgres';
 import { redisStore } from 'nestjs-swarm/redis';
-import { memoryStore } from 'nestjs-swarm/testing';
 import { Client, Pool } from 'pg';
 import postgres from 'postgres';
 import { createClient } from 'redis';
@@ -37,7 +36,6 @@ import { transpilePages } from './support/transpiled-pages.js';
 
 const PAGES = [
   'operate/capacity',
-  'guides/collections',
   'operate/dashboard',
   ...['mongodb', 'mysql', 'redis', 'sqlite'].map((name) => `databases/${name}`),
   'operate/deploy',
@@ -46,18 +44,14 @@ const PAGES = [
   'reference/guarantees',
   'reference/without-a-store',
   ...['device', 'history', 'queue'].map((name) => `recipes/${name}`),
-  'start/payments',
   'guides/calls',
   'guides/groups',
   'guides/lifecycle',
   'guides/migrations',
   'guides/reminders',
   'guides/jobs',
-  'guides/singletons',
-  'guides/sleep',
   'guides/state',
   'guides/stores',
-  'guides/timers',
   'guides/users',
   'guides/workers',
 ];
@@ -97,45 +91,26 @@ async function addToCart(swarmModule: Type | DynamicModule): Promise<unknown> {
 
 const addWith = (store: StateStore) => addToCart(SwarmModule.forRoot({ cluster: 'shop', store }));
 
-describe('the README', () => {
-  it('counts likes from both nodes', async () => {
-    const Service = await documented<Type<{ like(post: string): Promise<number> }>>('likes', 'LikesService');
-    const cluster = await startCluster([await documented('likes', 'Likes'), Service]);
-    for (const node of [0, 1]) expect(await cluster.app(node).get(Service).like('a')).toBe(node + 1);
-  });
-
-  it("raises a hall's lights, and runs the hook of one that moves", async () => {
-    const log = vi.spyOn(console, 'log').mockReturnValue();
-    onTestFinished(() => log.mockRestore());
-    const lightHall = await documented<(...services: object[]) => Promise<number[]>>('lights', 'lightHall');
-    const cluster = await startCluster([await documented('lights', 'Light')]);
-    const swarm = cluster.app(0).get(SwarmRegistry);
-    expect(await lightHall(swarm, cluster.app(0).get(SwarmGroups))).toEqual([15, 15]);
-    await cluster.stop(swarm.whereis('light:1')?.node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1);
-    expect(log).toHaveBeenCalledWith('Moving at level 15');
-  });
+it("tips once with the README's service, although both nodes send the request", async () => {
+  const Service = await documented<Type<{ tip(...args: string[]): Promise<number> }>>(
+    'wallets',
+    'TipsService',
+  );
+  const cluster = await startCluster([await documented('wallets', 'Wallet'), Service]);
+  for (const node of [0, 1]) expect(await cluster.app(node).get(Service).tip('ann', 'bob', 'key')).toBe(90);
+  await cluster.advance(0);
+  expect(await cluster.app(0).get(SwarmRegistry).call('wallet:bob', 'receive', 0)).toBe(110);
 });
 
-it('pays between two accounts once, although the request is repeated', async () => {
-  const { app, url } = await startApp({
-    imports: [SwarmModule.forRoot({ cluster: 'bank', store: memoryStore() })],
-    providers: [await documented('payments/accounts', 'Account')],
-    controllers: [await documented('payments/accounts', 'PaymentsController')],
-  });
-  const deposit = (id: string, cents: number) =>
-    app.get(SwarmRegistry).ref(`account:${id}`, 'Account').call('deposit', cents);
-  const pay = async (key: string) => {
-    const headers = { 'content-type': 'application/json', 'idempotency-key': key };
-    const response = await fetch(`${url}/accounts/ann/payments`, {
-      method: 'POST',
-      headers,
-      body: '{"to":"bob","cents":60}',
-    });
-    return response.ok ? response.text() : response.status;
-  };
-  await deposit('ann', 100);
-  expect([await pay('first'), await pay('first'), await pay('second')]).toEqual(['40', '40', 409]);
-  await expect.poll(() => deposit('bob', 0)).toBe(60);
+it("raises the README's lights, and runs the hook of one that moves", async () => {
+  const log = vi.spyOn(console, 'log').mockReturnValue();
+  onTestFinished(() => log.mockRestore());
+  const lightHall = await documented<(...services: object[]) => Promise<number[]>>('lights', 'lightHall');
+  const cluster = await startCluster([await documented('lights', 'Light')]);
+  const swarm = cluster.app(0).get(SwarmRegistry);
+  expect(await lightHall(swarm, cluster.app(0).get(SwarmGroups))).toEqual([15, 15]);
+  await cluster.stop(swarm.whereis('light:1')?.node === cluster.app(0).get(SwarmCluster).self.id ? 0 : 1);
+  expect(log).toHaveBeenCalledWith('Moving at level 15');
 });
 
 describe('timers', () => {

@@ -73,7 +73,6 @@ describe('the packed library in a fresh application', () => {
     const testedElsewhere = new Set([
       ...TABLE_PAGES,
       'docs/guides/realtime.md',
-      'docs/guides/streams.md',
       'docs/guides/presence.md',
       'docs/recipes/endpoints.md',
       'docs/recipes/connected-devices.md',

@@ -32,6 +32,8 @@ const BROKEN = new Set<string>([
 ]);
 
 const FOLDER = releasedFolder(LATEST_RELEASE);
+/** That release has a page of its own for projections. */
+const NEED_CLIENTS = [...TABLE_PAGES, 'docs/guides/projections.md'];
 
 function examplesOf(pages: readonly string[]): Map<string, string> {
   const paths = pages.map((page) => relative(root, join(FOLDER, page)));
@@ -45,7 +47,7 @@ async function typeCheck(files: Map<string, string>): Promise<void> {
 }
 
 it(`compiles the examples of ${LATEST_RELEASE}`, async () => {
-  const files = examplesOf(pagesIn(FOLDER).filter((page) => !TABLE_PAGES.includes(page)));
+  const files = examplesOf(pagesIn(FOLDER).filter((page) => !NEED_CLIENTS.includes(page)));
   expect(files.size).toBeGreaterThan(50);
   files.set('src/readings.service.ts', READINGS_SERVICE);
   files.set('src/fleet/authenticate.ts', AUTHENTICATE);
@@ -57,7 +59,7 @@ it(`compiles the examples of ${LATEST_RELEASE}`, async () => {
 it.skipIf(!hasClients)(
   `compiles the examples of ${LATEST_RELEASE} that need real database clients`,
   async () => {
-    const files = examplesOf(TABLE_PAGES);
+    const files = examplesOf(NEED_CLIENTS);
     files.delete('src/other-packages.d.ts');
     expect(files.size).toBeGreaterThan(5);
     await typeCheck(files.set('src/projections/prisma.service.ts', PRISMA_SERVICE));

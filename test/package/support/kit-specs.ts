@@ -1,8 +1,6 @@
-// The specs that a fresh application runs under Vitest and Jest: those from the testing guides and the skill,
+// The specs that a fresh application runs under Vitest and Jest: those from the testing guide and the skill,
 // and two that use fake timers.
 import { codeFiles, SKILL } from './pages.js';
-
-const GUIDES = ['testing', 'testing-repeats', 'integration-tests'].map((name) => `docs/guides/${name}.md`);
 
 const FAKE_TIMERS_SPEC = `
 import { Ctx, MessagePattern } from '@nestjs/microservices';
@@ -60,7 +58,7 @@ describe.each(['real', 'fake'])('with %s timers', (timers) => {
 });
 `;
 
-/** Tests a cron job as docs/guides/integration-tests.md describes. */
+/** Tests a cron job as docs/guides/testing.md describes. */
 const CRON_SPEC = `
 import { Injectable } from '@nestjs/common';
 import { SwarmCron, SwarmModule, SwarmTick } from 'nestjs-swarm';
@@ -109,7 +107,9 @@ export const KIT_ENV = {
 
 /** Returns the specs by file name, as they're written for Vitest. */
 export function kitSpecs(): Map<string, string> {
-  const documented = [...codeFiles([...GUIDES, SKILL])].filter(([name]) => name.endsWith('.spec.ts'));
+  const documented = [...codeFiles(['docs/guides/testing.md', SKILL])].filter(([name]) =>
+    name.endsWith('.spec.ts'),
+  );
   return new Map([
     ...documented,
     ['src/orders/fake-timers.spec.ts', FAKE_TIMERS_SPEC],

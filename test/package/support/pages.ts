@@ -26,7 +26,6 @@ export function pagesIn(folder: string): string[] {
 /** These need the real database clients, so test/e2e/delivery/tables.spec.ts compiles them. */
 export const TABLE_PAGES = [
   'guides/tables',
-  'guides/projections',
   'guides/outbox',
   'recipes/projection-tables',
   'recipes/outbox',

@@ -1,4 +1,4 @@
-// The oracle of guarantee P18, which is the four rules in docs/guides/groups.md. The members get messages only through their
+// The oracle of guarantee P18, which docs/guides/groups.md describes. The members get messages only through their
 // group, so nothing else wakes them. In each round, one node publishes to the group and then calls it. Meanwhile, callers add
 // the members to a second group and remove them, and the members move themselves between rooms, in handlers that may fail.
 import { Inject, Injectable, type Type } from '@nestjs/common';

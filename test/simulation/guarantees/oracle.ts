@@ -7,7 +7,7 @@ export interface Checks {
   readonly noFailures: boolean;
   /** With `noFailures`, a call may still fail with `CallInterruptedError`. */
   readonly mayInterrupt: boolean;
-  /** With `noFailures`, a call may still fail because a failed handler's late branch has changed the state (atomicity's rule 6). */
+  /** With `noFailures`, a call may still fail because a failed handler's late branch has changed the state (a limit in docs/guides/atomicity.md). */
   readonly mayRestart?: boolean;
   /** The calls of one node are applied in the order in which it sent them. */
   readonly nodeOrder: boolean;

@@ -1,4 +1,4 @@
-// The four rules of docs/guides/groups.md, and when other nodes know of a change.
+// The rules of docs/guides/groups.md, and when other nodes know of a change.
 import { describe, expect, it } from 'vitest';
 import { promiseWithResolvers } from '../../../lib/common/runtime/promise-with-resolvers.js';
 import type { WorkerContext } from '../../../lib/kernel/workers/api/worker-context.js';

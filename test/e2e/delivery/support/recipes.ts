@@ -12,9 +12,7 @@ export async function compileRecipes(): Promise<string> {
     [
       'docs/guides/retries.md',
       'docs/guides/tasks.md',
-      'docs/guides/task-failures.md',
       'docs/guides/sagas.md',
-      'docs/guides/parallel-steps.md',
       'docs/recipes/saga.md',
       'docs/recipes/tenant-limit.md',
       'docs/guides/agents.md',

@@ -157,7 +157,7 @@ export class ChatApp {
     };
     return new ChatApp(
       await compilePage('docs/recipes/endpoints.md', {
-        ...Object.fromEntries(codeFiles(['docs/guides/realtime.md', 'docs/guides/streams.md'])),
+        ...Object.fromEntries(codeFiles(['docs/guides/realtime.md'])),
         ...otherFiles,
       }),
     );

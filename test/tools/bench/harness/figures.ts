@@ -89,7 +89,7 @@ export const SECTIONS: readonly Section[] = [
   {
     heading: 'Collections',
     introduction:
-      'This is the CPU time for a [`SwarmMap`](../guides/collections.md) with 100,000 entries of 500 B.',
+      'This is the CPU time for a [`SwarmMap`](../guides/state.md#collections) with 100,000 entries of 500 B.',
     figures: [
       ...['replicated', 'stored'].map((kind) =>
         of(
