@@ -164,6 +164,35 @@ it('keeps the default value of a second parameter', async () => {
   expect(await call('withdraw', 5)).toBe(5);
 });
 
+it("refunds a task's withdrawal when the task fails", async () => {
+  const log: number[] = [];
+  @SwarmWorker({ prefix: 'account:' })
+  class Account {
+    @SwarmState() cents = 100;
+    @MessagePattern() withdraw(cents: number) {
+      log.push((this.cents -= cents));
+    }
+    @MessagePattern() refund(cents: number) {
+      log.push((this.cents += cents));
+    }
+  }
+  @SwarmWorker()
+  class Order {
+    @SwarmTask() readonly payment = new DurableTask(async (task, cents: number) => {
+      const id = 'ann';
+      await task.call(Account, id).withdraw(cents, { compensate: (account) => account.refund(cents) });
+      task.fail(new Error('Sold out'));
+    });
+    @MessagePattern() pay(cents: number) {
+      this.payment.start(cents);
+    }
+  }
+  const { worker, call } = await startWorker(Order, { providers: [Account] });
+  await call('pay', 30);
+  await worker.advance(0);
+  expect(log).toEqual([70, 100]);
+});
+
 it('applies a call once per idempotency key', async () => {
   const { room } = await startRoom();
   const tick = (idempotencyKey: string) => room.call('tick', undefined, { idempotencyKey });
