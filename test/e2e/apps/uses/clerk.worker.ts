@@ -12,6 +12,7 @@ import {
   type WorkerRef,
 } from 'nestjs-swarm';
 import { type Observable, of } from 'rxjs';
+import { deleteWorker } from '../any-release.js';
 
 export interface ClerkArgs {
   /** A group to join on each start. */
@@ -91,7 +92,7 @@ export class Clerk implements OnWorkerStart<ClerkArgs> {
 
   @MessagePattern('retire')
   retire(@Ctx() { worker }: SwarmContext): void {
-    worker.delete();
+    deleteWorker(worker);
   }
 
   @OnHandoff('begin')
