@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessagePattern, Payload } from '@nestjs/microservices';
-import { SwarmCluster, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from 'nestjs-swarm';
+import { ring, SwarmCluster, SwarmModule, SwarmRegistry, SwarmState, SwarmWorker } from 'nestjs-swarm';
 import { burn, offer } from '../../../e2e/apps/support/offer.js';
 import { serve } from './serve.js';
 
@@ -28,7 +28,9 @@ class Stock {
 }
 
 @Module({
-  imports: [SwarmModule.forRoot({ cluster: CLUSTER, node: { hosting: HOSTING !== 'false' } })],
+  imports: [
+    SwarmModule.forRoot({ cluster: CLUSTER, strategy: ring(), node: { hosting: HOSTING !== 'false' } }),
+  ],
   providers: [Stock],
 })
 class AppModule {}

@@ -79,8 +79,8 @@ class MeterFromStart implements OnModuleInit {
         hosting: process.env['HOSTING'] !== 'false',
         ...(address !== undefined && { host: address, port: PORT }),
       },
-      // Without a store, a node that others can reach starts only with a choice for partitions.
-      ...(address !== undefined && { strategy: ring() }),
+      // Without a store, a production node starts only with a choice for partitions.
+      strategy: ring(),
       ...(secret !== undefined && { secret }),
       ...(peers !== undefined && { discovery: [staticPeers(peers.split(','))] }),
       store,
