@@ -41,6 +41,7 @@ function runDocumented(heading: string, db: Db): Promise<unknown[]> {
   const statements = codeBelow('docs/databases/mongodb.md', heading)[0]!.code.split(';').slice(0, -1);
   const shell = {
     swarm_workers: db.collection('swarm_workers'),
+    swarm_workers_keys: db.collection('swarm_workers_keys'),
     createCollection: (create: string) => db.command({ create }),
   };
   return Promise.all(statements.map((code) => new Function('db', `return (${code})`)(shell)));
