@@ -1,7 +1,7 @@
 // Follows a crash, a deploy, and the repair of an outbox in Chromium, and checks that the CLI says the same.
 import { ConflictException, type Type } from '@nestjs/common';
 import { Ctx, MessagePattern, Payload } from '@nestjs/microservices';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { LiveSwarmView } from '../../../lib/dashboard/swarm-view.js';
 import { SwarmContext, SwarmState, SwarmWorker } from '../../../lib/index.js';
 import { KernelHolder } from '../../../lib/nest/services/kernel-holder.js';
@@ -70,6 +70,8 @@ describe.skipIf(!hasBrowser())('an operator', () => {
     page = await browser.open();
     await page.size(1_300, 800);
   });
+  // Otherwise, the page would keep reconnecting to the test's server after that has closed.
+  afterEach(() => page.show('about:blank', "location.protocol === 'about:'"));
   afterAll(() => browser?.close());
 
   it("sees how many of a crashed node's workers run, and how many sleep", async () => {
