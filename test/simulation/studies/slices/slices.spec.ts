@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { SLICE_MS } from '../../../../lib/common/runtime/slices.js';
 import { largeRun, type MeasuredTask } from './large-swarm.js';
 
-/** With fewer names, one full frame of log entries, which takes up to 5,700 operations, could exceed the bound. */
-const NAMES = Number(process.env['NAMES'] ?? 6_000);
+/** With fewer names, a task that copies them and applies one full frame of rows, in 4,900 operations, could exceed the bound. */
+const NAMES = Number(process.env['NAMES'] ?? 20_000);
 /** True under `npm run study -- slices`. Only the study measures time, which depends on the machine. */
 const IS_STUDY = process.env['NAMES'] !== undefined;
 const SEED = Number(process.env['SEED'] ?? 1);
@@ -17,7 +17,7 @@ const BOUND_MS = SLICE_MS + 1;
 /** Exported so that V8 can't optimize the allocations away. */
 export let garbage: unknown;
 
-describe.skipIf(IS_STUDY)('the work per task', () => {
+describe.skipIf(IS_STUDY)('the work per task', { timeout: 600_000 }, () => {
   async function phasesWithLargeTasks(msPerLook?: number): Promise<string[]> {
     const { tasks } = await largeRun({ seed: SEED, names: NAMES, msPerLook, countOperations: true });
     const large = tasks.filter(({ operations }) => operations > BOUND_OPERATIONS);
